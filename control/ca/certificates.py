@@ -348,7 +348,10 @@ def ca_hash(certificate_pem: bytes) -> str:
 
 def pem_blocks(content: bytes) -> list[bytes]:
     """The certificates or keys in a PEM file."""
-    return [block + b"\n" for block in re.findall(rb"-----BEGIN .*?-----END [A-Z ]+-----", content, re.DOTALL)]
+    return [
+        block + b"\n"
+        for block in re.findall(rb"-----BEGIN [A-Z ]+-----[^-]+(?:-[^-]+)*-----END [A-Z ]+-----", content, re.DOTALL)
+    ]
 
 
 def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:

@@ -28,6 +28,7 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.shell import shell_command
 
 log = logging.getLogger("control.joining")
 
@@ -100,11 +101,11 @@ def reason_to_wait(config: MemberConfig, members: pb.MembersResponse) -> str:
     """
     this_member = next((member for member in members.members if member.name == config.name), None)
     if this_member is None:
-        return f"run `steer cluster add {config.name} {config.raft_listen}`"
+        return f"run `{shell_command('steer cluster add {} {}', config.name, config.raft_listen)}`"
     if this_member.role != pb.Member.LEARNER:
         raise ConfigError(
             f"{config.name} is already a voter in cluster {members.cluster_id}, but {config.data_dir} is empty, so "
-            f"its Raft state is lost. Run `steer cluster remove {config.name}`, then add the member again"
+            f"its Raft state is lost. Run `{shell_command('steer cluster remove {}', config.name)}`, then add the member again"
         )
     if this_member.raft_address != config.raft_listen:
         raise ConfigError(

@@ -12,6 +12,7 @@ from typing import Final
 
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman_common.shell import shell_command
 
 CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 
@@ -31,7 +32,7 @@ def serving_names(node: Node, peer: str, api_names: Collection[str]) -> list[str
         raise ApiError(
             "Forbidden",
             f'{address} is also an address of the API. If node "{node.name}" runs on a control host, run '
-            f"`steer label node {node.name} {CONTROL_PLANE_LABEL}=`",
+            f"`{shell_command('steer label node {} {}=', node.name, CONTROL_PLANE_LABEL)}`",
         )
     if peer != address:
         raise ApiError(

@@ -228,7 +228,8 @@ class VolumeRestorer:
         await self._mark(document, None)
         if volume.status != MISSING:
             self.progress.warn(
-                f"the previous data of {name} stays on {volume.node}; `steer volume delete {name}` deletes it"
+                f"the previous data of {name} stays on {volume.node}; "
+                f"`{shell_command('steer volume delete {}', name)}` deletes it"
             )
         return node.name
 

@@ -176,7 +176,7 @@ class Restorer:
                     await verification.verify(self._client, namespace, name, volumes.data_id(saved))
                 self._outcome.restored.append(f"data of {subject} on {node}")
             elif volume.status == MISSING:
-                advice = f"`steer volume accept-loss {volume.name}` continues with an empty volume"
+                advice = f"`{shell_command('steer volume accept-loss {}', volume.name)}` continues with an empty volume"
                 if all(entry.what != subject for entry in manifest.skipped):
                     raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
                 self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
@@ -228,7 +228,7 @@ class Restorer:
                     self._progress.warn(
                         f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
                         f"{details['deleted']}, expires at {details['expires']}). To get it in a second claim, run "
-                        f"`steer volume restore {volume.name} --claim {name}-newer -n {namespace}`"
+                        f"`{shell_command('steer volume restore {} --claim {}-newer', volume.name, name, namespace=namespace)}`"
                     )
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:

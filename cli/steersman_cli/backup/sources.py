@@ -15,6 +15,7 @@ from steersman_cli.backup.catalog import SavedVolume
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
+from steersman_common.shell import shell_command, shell_join
 from steersman_common.volumedata import awaited_backup
 
 Document = dict[str, Any]
@@ -53,8 +54,9 @@ class Sources:
         if older is None or (saved := older.manifest.volume(volume)) is None:
             raise UnsavedError(f"{problem}, and no older backup has its data")
         if not self._backup.is_default or self._volumes.overwrite:
-            flag = f"--claim {saved.claim}" if saved.claim else "--all"
-            raise UnsavedError(f"{problem}. An older backup has it: steer backup restore {older.manifest.id} {flag}")
+            scope = ["--claim", saved.claim] if saved.claim else ["--all"]
+            command = shell_join(["steer", "backup", "restore", older.manifest.id, *scope])
+            raise UnsavedError(f"{problem}. An older backup has it: {command}")
         self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
         return replace(self._volumes, backup=older), saved
 
@@ -108,7 +110,10 @@ class Sources:
         ]
         if not candidates:
             return ""
-        return f". The newest backup with that claim is {candidates[-1]}: steer backup restore {candidates[-1]} --claim {claim}"
+        return (
+            f". The newest backup with that claim is {candidates[-1]}: "
+            f"{shell_command('steer backup restore {} --claim {}', candidates[-1], claim)}"
+        )
 
     def older_backups(self) -> str:
         """Return a hint for an error message if the cluster has older backups, or ""."""

@@ -205,7 +205,8 @@ class Remover:
             self._say(f"volumes were kept: {', '.join(volume_claims)}; `down --volumes` deletes the project's own")
         if binds:
             self._say(
-                f"the data of bind mounts was kept; `steer -n {self._namespace} delete pvc {' '.join(binds)}` deletes it"
+                f"the data of bind mounts was kept; "
+                f"`{shell_command('steer -n {} delete pvc {}', self._namespace, list(binds))}` deletes it"
             )
         if claims or (await self._client.list(Pod, self._namespace, limit=1)).items:
             return

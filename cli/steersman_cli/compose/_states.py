@@ -12,6 +12,7 @@ from steersman.types.core import ContainerStatus
 from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
 from steersman_common.containeroptions import HEALTHY, valid_options_of
+from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
 
@@ -205,7 +206,7 @@ class UnmetError(Exception):
 
 def meets(service: Service, condition: str) -> bool:
     """Whether a service meets a condition of `depends_on`. Raises UnmetError if it never will."""
-    logs = f"see `steer compose logs {service_of(service.workload)}`"
+    logs = f"see `{shell_command('steer compose logs {}', service_of(service.workload))}`"
     for container in service.current:
         if container.start_error:
             raise UnmetError(f"cannot start: {container.start_error}")
@@ -217,7 +218,7 @@ def meets(service: Service, condition: str) -> bool:
             if state in ("exited", "restarting"):
                 raise UnmetError(f"exited with code {code}: {logs}")
             if container.health == "unhealthy":
-                why_command = f"steer why -n {container.pod.namespace} pod/{container.pod.name}"
+                why_command = shell_command("steer why -n {} pod/{}", container.pod.namespace, container.pod.name)
                 raise UnmetError(f"is unhealthy: {logs}, and `{why_command}` for the health check's output")
     if service.has_condition("Failed") and not service.current:
         raise UnmetError("failed too often")

@@ -10,6 +10,7 @@ from typing import Any, Final
 from steersman.deprecation import renamed_names
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import object_name
+from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
 # Builds an object with the project's namespace and labels from an API version, a kind and a name.
@@ -101,10 +102,15 @@ def check_service(service: Document, notes: Notes, *, local: bool) -> None:
     for port in service.get("ports") or ():
         address = port.get("host_ip", "")
         if _is_loopback(port) and not local:
-            forward = f"port-forward deploy/{object_name(notes.service)} {port.get('published', '')}:{port['target']}"
+            forward = shell_command(
+                "steer -n PROJECT port-forward deploy/{} {}:{}",
+                object_name(notes.service),
+                port.get("published", ""),
+                port["target"],
+            )
             notes.leave_out(
                 f"a port on {address} is not published, because a load balancer would make it public; "
-                f"reach it with `steer -n PROJECT {forward}`",
+                f"reach it with `{forward}`",
                 "ports",
             )
         elif address not in ("", "0.0.0.0", "::", "127.0.0.1"):

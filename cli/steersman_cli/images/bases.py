@@ -27,6 +27,7 @@ from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.images.remote import RemoteImage
+from steersman_common.shell import shell_command
 
 
 class StandIn(NamedTuple):
@@ -79,8 +80,8 @@ def check_platforms(registry: ClusterRegistry, evaluator: Evaluator, stages: Ite
             if not set(offered) & set(platform.runs()):
                 raise ValueError(
                     f"line {stage.start.lines.start + 1}: the cluster has {name.familiar} only for "
-                    f"{', '.join(map(str, offered))}: build it for {platform}, or run `steer image pull "
-                    f"{name.familiar} --platform {platform}`"
+                    f"{', '.join(map(str, offered))}: build it for {platform}, or run "
+                    f"`{shell_command('steer image pull {} --platform {}', name.familiar, platform)}`"
                 )
 
 

@@ -137,7 +137,7 @@ class Migrator:
             raise MigrationError(
                 "the source's files have changed since they were copied, and the copy is never overwritten. To keep the "
                 f"copy, add --exclude {title(claim)}. To discard it with any changes made here, run "
-                f"`steer delete pvc {name(claim)} -n {namespace(claim)}`"
+                f"`{shell_command('steer delete pvc {}', name(claim), namespace=namespace(claim))}`"
             )
         return volume is not None
 

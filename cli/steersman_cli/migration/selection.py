@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import re
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -28,6 +27,7 @@ from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
 from steersman_common import savedobjects as objects
 from steersman_common.savedobjects import core_kind, group_and_kind
+from steersman_common.shell import shell_join
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(
@@ -264,12 +264,16 @@ def _describe_chart(plan: Plan, chart: Document) -> None:
     is_installed = any((namespace(record), helm.release_name(record)) == (target, name(chart)) for record in records)
     flags = [f"--{flag}={spec[flag]}" for flag in ("repo", "version") if spec.get(flag)]
     reference = spec.get("chart", "") if not spec.get("chartContent") and "%{" not in spec.get("chart", "") else "CHART"
-    arguments = shlex.join([name(chart), reference, "-n", target, *flags])
+    arguments = [name(chart), reference, "-n", target, *flags]
     if is_installed:
         plan.note(
-            Level.TRANSLATED, chart, f"becomes an ordinary release: helm upgrade {arguments} --reset-then-reuse-values"
+            Level.TRANSLATED,
+            chart,
+            f"becomes an ordinary release: helm upgrade {shell_join(arguments)} --reset-then-reuse-values",
         )
     else:
         plan.note(
-            Level.PROBLEM, chart, f"k3s has not installed it. Install it with its values: helm install {arguments}"
+            Level.PROBLEM,
+            chart,
+            f"k3s has not installed it. Install it with its values: helm install {shell_join(arguments)}",
         )

@@ -30,6 +30,7 @@ from steersman_cli.migration.inventory import (
 )
 from steersman_cli.migration.plan import API_EXTENSIONS, Level, Plan
 from steersman_common.savedobjects import controller_of, display_name, field_values, group_and_kind, mappings
+from steersman_common.shell import shell_command
 
 # Paths that describe a node, and hold no application's data.
 SYSTEM_PATH: Final = re.compile(
@@ -151,7 +152,9 @@ def check_start(plan: Plan, workload: Document) -> None:
     workload["spec"] = stopped["spec"]
     plan.drop_history(workload)  # a ReplicaSet would start pods
     patch = json.dumps(stopping.start_patch(stopped))
-    command = f"steer patch {display_name(workload)} -n {namespace(workload)} --type merge -p '{patch}'"
+    command = shell_command(
+        "steer patch {} -n {} --type merge -p {}", display_name(workload), namespace(workload), patch
+    )
     plan.note(
         Level.PROBLEM, workload, f"{problem}, so it is created stopped. Copy them to its node, then run: {command}"
     )

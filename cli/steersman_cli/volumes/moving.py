@@ -24,15 +24,19 @@ from steersman_cli.volumes.recovery import VOLUMES, Document, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
 from steersman_common import volumedata
+from steersman_common.shell import shell_command
 
 
 def check_movable(volume: Volume) -> None:
     """Raises VolumeError unless the volume's data can be moved."""
     if volume.status == ORPHANED:
-        raise VolumeError(f"{volume.name} is orphaned: first run `steer volume adopt {volume.name}`, or delete it")
+        raise VolumeError(
+            f"{volume.name} is orphaned: first run `{shell_command('steer volume adopt {}', volume.name)}`, or delete it"
+        )
     if volume.status == MISSING:
         raise VolumeError(
-            f"the data of {volume.name} is missing: `steer backup restore --claim {volume.claim}` restores it"
+            f"the data of {volume.name} is missing: "
+            f"`{shell_command('steer backup restore --claim {}', volume.claim)}` restores it"
         )
     if volume.status == TERMINATING:
         raise VolumeError(f"{volume.name} is being deleted")
@@ -55,7 +59,7 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
             layout = ""  # the volume was never used
         except transfer.DataExistsError as error:
             raise VolumeError(
-                f"{error}. Delete that copy first: steer volume delete {volume.name} --node {target.name}"
+                f"{error}. Delete that copy first: {shell_command('steer volume delete {} --node {}', volume.name, target.name)}"
             ) from None
         await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
     await _delete_original(client, volume, origin, progress)
@@ -133,7 +137,7 @@ async def _delete_original(client: AsyncClient, volume: Volume, origin: str, pro
     except VolumeError as error:
         raise VolumeError(
             f"{volume.name} was moved and can be used, but its old copy on {node} is not deleted: {error}. "
-            f"Repeat the command, or keep that copy: steer annotate pv {volume.name} {local.MOVED_FROM}-"
+            f"Repeat the command, or keep that copy: {shell_command('steer annotate pv {} {}-', volume.name, local.MOVED_FROM)}"
         ) from None
     await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVED_FROM: None}}})
 

@@ -41,7 +41,9 @@ def ready_node(nodes: Mapping[str, Node], name: str) -> Node:
     if name not in nodes:
         raise VolumeError(f'there is no node "{name}"; the nodes are {", ".join(sorted(nodes))}')
     if not nodes[name].ready:
-        raise VolumeError(f"{name} is not Ready. Start it or, if it is gone for good, run `steer delete node {name}`")
+        raise VolumeError(
+            f"{name} is not Ready. Start it or, if it is gone for good, run `{shell_command('steer delete node {}', name)}`"
+        )
     return nodes[name]
 
 

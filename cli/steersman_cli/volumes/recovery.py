@@ -81,7 +81,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
         )
     if await get_or_none(client, "namespaces", namespace) is None:
         raise VolumeError(
-            f"the namespace {namespace} does not exist: run `steer create namespace {namespace}`, or use -n"
+            f"the namespace {namespace} does not exist: run `{shell_command('steer create namespace {}', namespace)}`, or use -n"
         )
     sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
     if not any(sizes):
@@ -131,7 +131,9 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
     if not is_being_erased(volume):
         namespace, _, claim = volume.claim.partition("/")
         advice = (
-            f". Delete the claim first: steer delete pvc {claim} -n {namespace}" if volume.status == "Bound" else ""
+            f". Delete the claim first: {shell_command('steer delete pvc {}', claim, namespace=namespace)}"
+            if volume.status == "Bound"
+            else ""
         )
         _check_unclaimed(volume, f"Only trashed, orphaned and released volumes can be deleted{advice}")
     document = volume.document

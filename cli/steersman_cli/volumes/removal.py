@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from steersman_cli.volumes.listing import Listing, at_risk
+from steersman_common.shell import shell_command
 
 
 def trash_warnings(listing: Listing) -> list[str]:
@@ -30,7 +31,8 @@ def refusal(node: str, listing: Listing, override: str) -> str:
     ansible = "" if override else " For Ansible, add `-e delete_volumes=true`."
     return (
         f"{subject} would delete the data of these volumes:\n{table}\n"
-        f"To move the data to another node, run `steer drain {node} --ignore-daemonsets`, then "
-        f"`steer volume move --from {node}`. `steer volume delete VOLUME` deletes a volume that has no claim. "
+        f"To move the data to another node, run `{shell_command('steer drain {} --ignore-daemonsets', node)}`, then "
+        f"`{shell_command('steer volume move --from {}', node)}`. "
+        "`steer volume delete VOLUME` deletes a volume that has no claim. "
         f"To delete the data with the node, add {flag}.{ansible}"
     )

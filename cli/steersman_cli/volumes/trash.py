@@ -15,6 +15,7 @@ from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import Volume, list_trash
 from steersman_cli.volumes.recovery import CLAIMS, Document, VolumeError, get_or_none, matching, suggestion, until
 from steersman_common.durations import parse_duration
+from steersman_common.shell import shell_command
 from steersman_common.trash import (
     ERASING,
     GONE_HINT,
@@ -138,7 +139,8 @@ async def target_namespace(client: AsyncClient, volume: str, name: str, uid: str
     """The namespace that gets a volume's data. It must have this UID, which is None if the user chose the namespace."""
     if (document := await get_or_none(client, "namespaces", name)) is None:
         raise VolumeError(
-            f"the namespace {name} does not exist: run `steer create namespace {name}`, and repeat with `-n {name}`"
+            f"the namespace {name} does not exist: run "
+            f"`{shell_command('steer create namespace {}', name)}`, and repeat with `-n {name}`"
         )
     namespace = Namespace.from_dict(document)
     if uid not in (None, namespace.uid):

@@ -37,6 +37,7 @@ from control.registry import copy
 from control.registry.strategy import FOREGROUND, ORPHAN
 from steersman.undoing import Step
 from steersman_common.savedobjects import first_version
+from steersman_common.shell import shell_command
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
 MAX_CONFLICTS: Final = 3  # the most conflicting writes that are reported for one object
@@ -316,6 +317,7 @@ def _sparing_release(entry: Inverse) -> Inverse:
         return entry
     reason = (
         f"it stores the Helm release {release}, which undo would leave inconsistent. Use "
-        f"`steer package rollback {release} -n {reference.namespace}`, or `steer package uninstall` after a first install"
+        f"`{shell_command('steer package rollback {}', release, namespace=reference.namespace)}`, "
+        "or `steer package uninstall` after a first install"
     )
     return entry.with_step(conflicts=(reason,))

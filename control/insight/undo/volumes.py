@@ -23,6 +23,7 @@ from steersman.undoing import Step
 from steersman_common import trash
 from steersman_common.durations import human_duration
 from steersman_common.localvolumes import PROVISIONED_BY
+from steersman_common.shell import shell_command
 
 MayPatch = Callable[[Timeline], bool]
 
@@ -126,7 +127,7 @@ def _reconnect(
         step = Step(object=timeline.reference, action="change", fields=("spec.claimRef.uid",))
         yield Inverse(timeline.key, step, volume.uid, patch={"spec": {"claimRef": {"uid": None}}})
     else:
-        command = f"""steer patch pv {name} -p '{{"spec":{{"claimRef":{{"uid":null}}}}}}'"""
+        command = shell_command("steer patch pv {} -p {}", name, '{"spec":{"claimRef":{"uid":null}}}')
         yield entry.with_step(
             error=f"its data was retained, but it stays Pending until an administrator runs: {command}"
         )
@@ -154,7 +155,7 @@ def _without_data(entry: Inverse, cause: str) -> Inverse:
     reference = entry.step.object
     return entry.with_step(
         error=f"its data cannot be brought back, so the recreated claim stays Pending: {cause}. Restore a backup with "
-        f"`steer backup restore --claim {reference.namespace}/{reference.name}`"
+        f"`{shell_command('steer backup restore --claim {}/{}', reference.namespace, reference.name)}`"
     )
 
 

@@ -54,6 +54,7 @@ from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform, candidates, select
 from steersman_common.images.remote import RemoteImage
 from steersman_common.logs import fields
+from steersman_common.shell import shell_command
 
 log = logging.getLogger("node.runtime.images.pull")
 
@@ -314,7 +315,10 @@ class Images:
 
     def _hint(self, ref: Reference, error: RegistryError) -> str:
         if error.unreachable and self._settings.offline:
-            return f"; {Cause.OFFLINE.value}: copy the image into the cluster with `steer image pull {ref.familiar}`"
+            return (
+                f"; {Cause.OFFLINE.value}: copy the image into the cluster with "
+                f"`{shell_command('steer image pull {}', ref.familiar)}`"
+            )
         if error.denied and ref.domain == DEFAULT_DOMAIN:
             return (
                 "; to use an image that you built, add it to the cluster with `steer image build` or `steer image load`"

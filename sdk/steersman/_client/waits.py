@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import (
     AsyncGenerator,
     Callable,
@@ -102,7 +103,8 @@ class Waits(Reads):
             TimeoutError: the rollout did not finish in time. The message says how far it is.
         """
         message = ""
-        advice = f"for the cause, run `steer why {_kind_name(kind)}/{name} -n {self._namespace(kind, namespace)}`"
+        command = shlex.join(["steer", "why", f"{_kind_name(kind)}/{name}", "-n", self._namespace(kind, namespace)])
+        advice = f"for the cause, run `{command}`"
         async with (
             time_limit(timeout, lambda: f"the rollout of {_label(kind, name)}: {message or 'no response'} ({advice})"),
             aclosing(self._states(kind, name, namespace, timeout)) as states,

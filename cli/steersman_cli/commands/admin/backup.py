@@ -33,6 +33,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import format_size
+from steersman_common.shell import shell_command
 
 Command = TypeVar("Command", bound=Callable[..., None])
 
@@ -329,7 +330,8 @@ def restore(
                 "   the old lab's --name, --control and --nodes to this command:\n"
                 f"     sudo $(which steer) lab up --restore {shlex.quote(str(control_plane))}\n"
                 "2. Delete the nodes that will not come back: steer delete node NAME\n"
-                f"3. Restore the images and volumes: steer backup restore {backup_id if manifest.failed else manifest.id} --all\n"
+                f"3. Restore the images and volumes: "
+                f"{shell_command('steer backup restore {} --all', backup_id if manifest.failed else manifest.id)}\n"
                 f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )

@@ -19,6 +19,7 @@ from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class
 from steersman_common.images.namespaces import QUOTA
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.podsources import ALLOWED_SOURCES
+from steersman_common.shell import shell_command
 
 
 async def _forecast_trash(client: AsyncClient) -> list[str]:
@@ -119,8 +120,8 @@ async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, 
         since, current = versions.parse(default.since), settings.get(default.annotation)
         if name in adopt and current not in (None, default.value):
             raise click.ClickException(
-                f"nothing was changed, because {name} has your own setting {current!r}. To remove it, run `steer annotate "
-                f"namespace {trash.SETTINGS_NAMESPACE} {default.annotation}-`"
+                f"nothing was changed, because {name} has your own setting {current!r}. To remove it, run "
+                f"`{shell_command('steer annotate namespace {} {}-', trash.SETTINGS_NAMESPACE, default.annotation)}`"
             )
         if name in adopt and oldest < min(since, versions.parse(VERSION)):  # `since` may be the next release
             raise click.ClickException(f"nothing was changed: upgrade all members and agents before you adopt {name}")
@@ -164,6 +165,10 @@ def defaults(session: Session, adopt: tuple[str, ...], output: str) -> None:
         print_line(f"{row['name']}: {row['description']}.")
         for effect in row["forecast"] or ["No existing object is affected."]:
             print_line(f"    {effect}")
-        print_line("  Adopted." if row["adopted"] else f"  To adopt it: steer cluster defaults --adopt {row['name']}")
+        print_line(
+            "  Adopted."
+            if row["adopted"]
+            else f"  To adopt it: {shell_command('steer cluster defaults --adopt {}', row['name'])}"
+        )
     if not result["defaults"]:
         print_line("There are no newer defaults to adopt.")

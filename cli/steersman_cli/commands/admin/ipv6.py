@@ -16,6 +16,7 @@ from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_common.ipfamilies import IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE, is_routed
+from steersman_common.shell import shell_command
 
 EXPOSURE: Final = (
     "Ingresses, Gateways and the host ports of new pods will be open at the nodes' IPv6 addresses. Those addresses "
@@ -68,7 +69,8 @@ def enable_ipv6(session: Session, cluster_cidr: str, service_cidr: str, wait: fl
         print_rows([["NODE", "POD-CIDR", "ADDRESS"], *([cell or "<none>" for cell in row] for row in rows)])
     if pending := [node.name for node in nodes if not _is_done(node)]:
         raise click.ClickException(
-            f"{len(pending)} of {len(nodes)} nodes are not ready with IPv6: run `steer why node/{pending[0]}`"
+            f"{len(pending)} of {len(nodes)} nodes are not ready with IPv6: run "
+            f"`{shell_command('steer why node/{}', pending[0])}`"
         )
     if not all(IPV6.first(node.internal_ips) for node in nodes):
         say("On a node without an IPv6 address, pods can use IPv6 only inside the cluster.")

@@ -13,6 +13,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
 from steersman_cli.framework.session import Session
+from steersman_common.shell import shell_command
 
 POLL_S: Final = 0.5  # how often a member that is catching up is checked
 
@@ -145,7 +146,7 @@ def add(session: Session, name: str, address: str, output: str) -> None:
     click.echo(
         f"Start the member on an empty data directory: `steer-control run --name {name} --raft-listen {address} "
         f"--join {servers} …`\nIts certificate comes from `steer-control pki member --name {name} …`. "
-        f"Then run `steer cluster promote {name}`.",
+        f"Then run `{shell_command('steer cluster promote {}', name)}`.",
         err=True,
     )
 

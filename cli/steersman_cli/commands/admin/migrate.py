@@ -28,6 +28,7 @@ from steersman_cli.migration.source import MigrationError, Source
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common.savedobjects import display_name
+from steersman_common.shell import shell_command
 
 HEADINGS: Final = {
     Level.TRANSLATED: "Translated",
@@ -282,7 +283,9 @@ def _run(session: Session, source: Source, plan: Plan, image: str, timeout_s: fl
     with on_interrupt(advice), transfer_progress() as progress:
         unready = session.run(work)
     _print_findings(plan, Level.PROBLEM)
-    _print_section("Not ready", [f"steer why {display_name(w)} -n {namespace(w)}" for w in unready])
+    _print_section(
+        "Not ready", [shell_command("steer why {}", display_name(w), namespace=namespace(w)) for w in unready]
+    )
     if plan.namespaces:
         print_line(f"\nMigrated: {', '.join(plan.namespaces)}. The source keeps its objects and data.\n{rollback_hint}")
     if unready or plan.at(Level.PROBLEM):

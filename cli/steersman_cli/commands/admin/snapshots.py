@@ -27,6 +27,7 @@ from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_common import snapshots
+from steersman_common.shell import shell_command
 
 STATUS_TIMEOUT_S = 3.0  # per member, because a lost member never answers
 
@@ -84,8 +85,8 @@ def save(session: Session, file: Path, output: str) -> None:
     print_line(f"snapshot/{file} saved")
     click.echo(
         f"revision {header.revision}, {header.keys} keys, {file.stat().st_size} bytes, from member "
-        f"{header.member} of cluster {header.cluster_id}. Check it with `steer cluster snapshot verify "
-        f"{file}`",
+        f"{header.member} of cluster {header.cluster_id}. Check it with "
+        f"`{shell_command('steer cluster snapshot verify {}', file)}`",
         err=True,
     )
 

@@ -19,6 +19,7 @@ from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
+from steersman_common.shell import shell_command
 from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TRASHED
 from steersman_common.volumedata import data_id
 
@@ -76,7 +77,9 @@ def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> V
 
 def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
     if recovery.matching(listing.trash, name, namespace) and not recovery.matching(listing.volumes, name, namespace):
-        raise click.ClickException(f"{name} is in the trash: bring it back with `steer volume restore {name}`")
+        raise click.ClickException(
+            f"{name} is in the trash: bring it back with `{shell_command('steer volume restore {}', name)}`"
+        )
     try:
         return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
     except recovery.VolumeError as error:

@@ -17,6 +17,7 @@ from steersman_cli.packages.charts import ChartError, Values
 from steersman_cli.packages.fieldmanager import FIELD_MANAGER
 from steersman_cli.packages.library import _library
 from steersman_cli.packages.process import forward_signals
+from steersman_common.shell import shell_command
 
 
 def run(
@@ -47,7 +48,8 @@ def run(
         output, _ = worker.communicate(json.dumps(request).encode())
     if worker.returncode:
         raise ChartError(
-            f"Helm was interrupted (exit code {worker.returncode}): check the release with `steer package history {name}`"
+            f"Helm was interrupted (exit code {worker.returncode}): check the release with "
+            f"`{shell_command('steer package history {}', name)}`"
         )
     response = json.loads(output)
     if "error" in response:

@@ -14,6 +14,7 @@ from steersman_cli.packages.charts import ChartError, Values, chart_name
 from steersman_cli.packages.helm import ACCESS_FLAGS
 from steersman_cli.packages.library import _integers, _library
 from steersman_cli.packages.repositories import repositories
+from steersman_common.shell import shell_command
 
 # The keys of an entry in repositories.yaml, and the library's names for them.
 REPOSITORY_KEYS = ACCESS_FLAGS | {"pass_credentials_all": "pass_credentials_all"}
@@ -105,8 +106,8 @@ def check_installable(chart: Path, *, update_dependencies: bool) -> list[str]:
         missing = [entry["name"] for entry in metadata.get("dependencies") or () if entry["name"] not in present]
         if missing and not update_dependencies:
             raise ChartError(
-                f"found in Chart.yaml, but missing in charts/ directory: {', '.join(missing)}. Run `steer package "
-                f"dependency build {chart}`, or add --dependency-update"
+                f"found in Chart.yaml, but missing in charts/ directory: {', '.join(missing)}. Run "
+                f"`{shell_command('steer package dependency build {}', chart)}`, or add --dependency-update"
             )
         if missing:
             download_dependencies(chart, "update")

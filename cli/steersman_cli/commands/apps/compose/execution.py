@@ -26,6 +26,7 @@ from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import format_option, print_json, print_line, print_warnings
 from steersman_cli.framework.terminal import run_stream
+from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 _VOLUME: Final = re.compile(r"(?:(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):)?(?P<target>/[^:]*)(?::(?P<mode>[\w,]+))?")
@@ -79,8 +80,9 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
     invocation.select([service])
     if flags["user"] not in (None, invocation.project.services[service].get("user")):
         raise click.ClickException(
-            "--user is not supported: a command runs as its container's user. Use `steer compose run --rm --user "
-            f"{flags['user']} {service} ...`, which starts another container with the same volumes"
+            "--user is not supported: a command runs as its container's user. Use "
+            f"`{shell_command('steer compose run --rm --user {} {} ...', flags['user'], service)}`, "
+            "which starts another container with the same volumes"
         )
     words = command_in(command[1:] if command[0] == "--" else command, _environment(flags["env"]), flags["workdir"])
     stdin, terminal = flags["interactive"], _uses_terminal(flags)
