@@ -12,6 +12,7 @@ import asyncio
 import hashlib
 import re
 import ssl
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,7 +24,7 @@ from steersman._files import write_atomically
 from steersman._validity import Validity, validity_of_pem
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
-from steersman_common.ipfamilies import host_port
+from steersman_common.ipfamilies import canonical, host_of, host_port
 
 BOOTSTRAP_PORT_OFFSET = 2  # a member's bootstrap port is its gRPC port plus this offset (node.proto)
 CONNECT_TIMEOUT_S = 5.0
@@ -75,6 +76,18 @@ class IdentityFile:
     def save(self, identity: Identity) -> None:
         # Durable, because a power cut must not bring back a key that the cluster has replaced.
         write_atomically(self._path, msgspec.json.encode(identity), 0o600, durable=True)
+
+
+def member_channel(
+    address: str, tls: grpc.ChannelCredentials, options: Sequence[tuple[str, object]] = ()
+) -> grpc.aio.Channel:
+    """Open a channel that only a member can serve.
+
+    A certificate for the IP address is not enough: a node that gets a member's former address has one for its kubelet API.
+    """
+    if canonical(host_of(address)):
+        options = (*options, ("grpc.ssl_target_name_override", "kubernetes.default.svc"))
+    return grpc.aio.secure_channel(address, tls, options=options)
 
 
 def split_address(address: str) -> tuple[str, int]:
@@ -167,7 +180,7 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
         raise JoinError(f"cannot connect to {host}:{port}: {error}") from error
     ca = pinned(chain, ca_hash)
     key, request = await asyncio.to_thread(new_key, node_name)
-    async with grpc.aio.secure_channel(host_port(host, port), grpc.ssl_channel_credentials(ca)) as channel:
+    async with member_channel(host_port(host, port), grpc.ssl_channel_credentials(ca)) as channel:
         try:
             response = await node_pb2_grpc.NodeBootstrapStub(channel).Join(
                 node_pb2.JoinRequest(token=token, node_name=node_name, csr_pem=request), timeout=JOIN_TIMEOUT_S
@@ -204,7 +217,7 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
     host, port = split_address(server)
     address = host_port(host, port + BOOTSTRAP_PORT_OFFSET)
     refusal = ""
-    async with grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(identity.ca)) as channel:
+    async with member_channel(address, grpc.ssl_channel_credentials(identity.ca)) as channel:
         for key in filter(None, (identity.next_key, identity.key)):
             request = node_pb2.RenewExpiredRequest(
                 certificate_pem=identity.certificate, csr_pem=certificate_request(key, node_name)

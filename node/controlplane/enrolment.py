@@ -157,7 +157,7 @@ class Enrolment:
     def connect(self, address: str) -> grpc.aio.Channel:
         """A channel to a member with the current certificate."""
         assert self.identity is not None
-        return grpc.aio.secure_channel(address, self.identity.channel_credentials(), options=PATIENT_OPTIONS)
+        return credentials.member_channel(address, self.identity.channel_credentials(), options=PATIENT_OPTIONS)
 
     def cluster_ca(self) -> bytes:
         """The CA certificates that the node trusts now, PEM."""
