@@ -22,9 +22,8 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from steersman import _validity
+from steersman import _tlsfiles, _validity
 from steersman._contexts import Login
-from steersman._tlsfiles import TlsFiles
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
@@ -164,7 +163,7 @@ class GrpcTransport:
             raise ValueError("at least one member address is needed")
         self._members = list(members)
         self._credentials = credentials
-        self._files: TlsFiles | None = None
+        self._files: _tlsfiles.TlsFiles | None = None
         self._metadata = tuple(metadata)
         self._tokens = login.tokens if login else None
         if login and not any(key.startswith("impersonate-") for key, _ in metadata):
@@ -203,7 +202,7 @@ class GrpcTransport:
             ConfigError: a certificate file cannot be read, or the client certificate has expired.
         """
         _validity.check_not_expired(config.certificate)
-        files = TlsFiles(config.ca, config.certificate, config.key)
+        files = _tlsfiles.TlsFiles(config.ca, config.certificate, config.key)
         transport = cls(
             config.members,
             credentials(config.ca, config.certificate, config.key),

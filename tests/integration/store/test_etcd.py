@@ -5,15 +5,17 @@ import contextlib
 import shutil
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
+from pathlib import Path
 
 import pytest
 
+from control.ca import files
 from control.raft.interface import MembershipError, NotLeaderError
 from control.store.encryption import EncryptionKey, ValueCipher
 from control.store.etcd import election
 from control.store.etcd import rpc_pb2 as rpc
 from control.store.etcd.address import EtcdAddress
-from control.store.etcd.client import EtcdClient, EtcdUnsureError
+from control.store.etcd.client import EtcdClient, EtcdError, EtcdTls, EtcdUnsureError
 from control.store.etcd.layout import end_of, spliced
 from control.store.etcd.maintenance import EtcdServer
 from control.store.etcd.store import EtcdStore
@@ -558,5 +560,22 @@ async def healthy(etcd: EtcdServers, name: str) -> None:
                     return
                 except EtcdUnsureError:
                     await asyncio.sleep(0.05)
+    finally:
+        await client.close()
+
+
+async def test_renewed_certificate_files_are_used_without_a_restart(etcd: EtcdServers, tmp_path: Path) -> None:
+    for name in etcd.client_ports:
+        await healthy(etcd, name)
+    files.create_ca(tmp_path / "other", SystemClock())
+    files.create_user(tmp_path, tmp_path / "other", "client", [], SystemClock())
+    tls = EtcdTls(ca=etcd.tls.ca, certificate=tmp_path / "client.crt", key=tmp_path / "client.key")
+    client = EtcdClient(etcd.address(), tls)
+    try:
+        tls.certificate.write_bytes(etcd.tls.certificate.read_bytes())
+        tls.key.write_bytes(etcd.tls.key.read_bytes())
+        with pytest.raises(EtcdError):
+            await client.status(client.endpoint)
+        await client.status(client.endpoint)
     finally:
         await client.close()
