@@ -124,6 +124,8 @@ class _Container:
 
     def _is_in_crash_loop(self, last: ContainerStateTerminated) -> bool:
         """Return whether a running container is probably between two crashes."""
+        if last.reason == "ContainerStatusUnknown":  # a reboot is no crash
+            return False
         started, finished = (
             parse_time(time) if time else self.view.now for time in (last.started_at, last.finished_at)
         )
@@ -341,6 +343,11 @@ class _Container:
             return (
                 f"{self.title} was OOM-killed: it used more memory than {self._memory()}",
                 limits.raise_limit(self.workload, self.pod, self.container, "memory"),
+            )
+        if ended.reason == "ContainerStatusUnknown":
+            return (
+                f"its node lost track of {self.title}, as happens in a reboot or a power cut",
+                advise("if that was not planned, check the node", "steer why node/{}", self.pod.spec.node_name),
             )
         if killed := self._killed_by_probe():
             return killed

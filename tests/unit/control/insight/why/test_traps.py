@@ -84,6 +84,20 @@ def test_a_ready_container_is_in_a_crash_loop_until_it_outlives_its_previous_run
     assert "restarted 5 times" in recovered.answer
 
 
+def test_reboots_are_no_crash_loop() -> None:
+    world = World()
+    ended = {
+        "exitCode": 137,
+        "reason": "ContainerStatusUnknown",
+        "startedAt": rfc3339(START),
+        "finishedAt": rfc3339(START),
+    }
+    running_deployment(world, {"restartCount": 2, "lastState": {"terminated": ended}})
+    answer = world.why("Deployment", "web")
+    assert answer.state == "fine"
+    assert "reboot" in answer.answer
+
+
 def test_a_rollout_is_not_stuck_while_its_new_pod_may_be_starting() -> None:
     world = World()
     running_deployment(world)
