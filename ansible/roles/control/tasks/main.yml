@@ -15,7 +15,7 @@
   register: control_other_nodes
   failed_when: false
   ignore_unreachable: true
-  run_once: true
+  any_errors_fatal: false # this, like run_once, would end the play despite ignore_unreachable
 
 - name: Check that those nodes have answered
   ansible.builtin.assert:
@@ -29,7 +29,6 @@
       {{ control_other_nodes.results | default([]) | rejectattr('skip_reason', 'defined') | rejectattr('stat', 'defined')
       | map(attribute='item') | list }}
   when: control_founding | bool and not common_new_ca.changed | default(false) # in a first run, they may not exist yet
-  run_once: true
 
 - name: Install the autoscaler's Prometheus queries
   steersman_files:
