@@ -204,7 +204,6 @@ steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
 steersman.compose.convert.CONFIG_HASH: value
-steersman.compose.convert.Claims: steersman_cli.compose._claims.Claims
 steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=...)'
 steersman.compose.convert.Conversion.documents: property
 steersman.compose.convert.DNS_ALIASES: value
@@ -300,7 +299,6 @@ steersman.compose.running.START_TIMEOUT_S: value
 steersman.compose.running.StartError: callable
 steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_recreate=False, no_recreate=False, renew_anonymous_volumes=False, remove_orphans=False, only_dependencies=False)'
 steersman.compose.running.VOLUMES: value
-steersman.compose.running.project_of: steersman_cli.compose._claims.project_of
 steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.scheduling: module
 steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
@@ -310,7 +308,6 @@ steersman.compose.scheduling.replicas: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
 steersman.compose.scheduling.uses_gpus: steersman_cli.compose._gpus.uses_gpus
 steersman.compose.storage: module
-steersman.compose.storage.Claims: steersman_cli.compose._claims.Claims
 steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
 steersman.compose.storage.FILE: value
 steersman.compose.storage.FILE_KEY: value
@@ -328,7 +325,6 @@ steersman.compose.storage.Storage.files: ()
 steersman.compose.storage.Storage.mount: '(name, service, notes)'
 steersman.compose.storage.Storage.of_service: '(name, service, notes)'
 steersman.compose.storage.TMPFS_OPTION: value
-steersman.compose.storage.dotted_name: steersman_cli.compose._claims.dotted_name
 steersman.compose.storage.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.storage.replicas: steersman_cli.compose.scheduling.replicas
