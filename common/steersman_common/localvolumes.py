@@ -6,7 +6,7 @@ from pathlib import PurePath
 from typing import Any, Final
 
 from steersman.types import KubeObject
-from steersman_common.shell import shell_command
+from steersman_common import shell
 
 PROVISIONER: Final = "steersman.io/local"  # the `provisioner` of a StorageClass
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"  # annotation of a dynamically provisioned volume
@@ -89,16 +89,16 @@ def moving_message(volume: KubeObject) -> str:
     """Explain that a volume is being moved, and what to do if the move was interrupted."""
     return (
         f"The volume is being moved to {volume.metadata.annotations[MOVING_TO]}. If the move was interrupted, repeat it, "
-        f"or cancel it: {shell_command('steer annotate pv {} {}-', volume.name, MOVING_TO)}"
+        f"or cancel it: {shell.shell_command('steer annotate pv {} {}-', volume.name, MOVING_TO)}"
     )
 
 
 def _remedy(volume: KubeObject) -> str:
     claim = volume.to_dict()["spec"].get("claimRef") or {}
-    restore = shell_command(
+    restore = shell.shell_command(
         "steer backup restore --claim {}/{}", claim.get("namespace", "NAMESPACE"), claim.get("name", "CLAIM")
     )
     return (
         f"restore a backup with `{restore}`, or continue with an empty volume: "
-        f"{shell_command('steer volume accept-loss {}', volume.name)}"
+        f"{shell.shell_command('steer volume accept-loss {}', volume.name)}"
     )

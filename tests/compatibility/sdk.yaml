@@ -472,7 +472,6 @@ steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
 steersman.images.buildah.ensure: (say)
 steersman.images.buildah.renamed: steersman.deprecation.renamed
 steersman.images.buildah.server_of: steersman.kubeconfig.server_of
-steersman.images.buildah.shell_command: steersman_common.shell.shell_command
 steersman.images.cluster_registry: module
 steersman.images.cluster_registry.ApiError: steersman.errors.ApiError
 steersman.images.cluster_registry.ClusterConfig: steersman.config.ClusterConfig

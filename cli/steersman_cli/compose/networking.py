@@ -10,7 +10,7 @@ from typing import Any, Final
 from steersman.deprecation import renamed_names
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import object_name
-from steersman_common.shell import shell_command
+from steersman_common import shell
 
 Document = dict[str, Any]
 # Builds an object with the project's namespace and labels from an API version, a kind and a name.
@@ -102,7 +102,7 @@ def check_service(service: Document, notes: Notes, *, local: bool) -> None:
     for port in service.get("ports") or ():
         address = port.get("host_ip", "")
         if _is_loopback(port) and not local:
-            forward = shell_command(
+            forward = shell.shell_command(
                 "steer -n PROJECT port-forward deploy/{} {}:{}",
                 object_name(notes.service),
                 port.get("published", ""),

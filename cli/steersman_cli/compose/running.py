@@ -19,9 +19,8 @@ from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
-from steersman_common import savedobjects
+from steersman_common import savedobjects, shell
 from steersman_common.annotations import DNS_GROUP
-from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
 Say = Callable[[str], None]
@@ -183,7 +182,7 @@ class ProjectRunner:
                 f"service {name} keeps {', '.join(paths)} inside its container, which an earlier version of steer "
                 "started. Replacing the container would lose this data, so nothing was changed. Save the data (a dump "
                 f"through `steer compose exec`, or `steer compose cp`), then run "
-                f"`{shell_command('steer compose stop {}', name)}` and "
+                f"`{shell.shell_command('steer compose stop {}', name)}` and "
                 "`steer compose up`. To start only the other services, use `up --no-recreate`"
             )
         return False
@@ -200,7 +199,7 @@ class ProjectRunner:
         self._say(
             f"Warning: service {name} keeps the container that an earlier version of steer started. Keys that the "
             "earlier version ignored, such as user names and hooks, and changed configs take effect after "
-            f"`{shell_command('steer compose up --force-recreate {}', name)}`"
+            f"`{shell.shell_command('steer compose up --force-recreate {}', name)}`"
         )
 
     def _may_start(
@@ -361,7 +360,7 @@ class ProjectRunner:
             arguments = [f"{key}={value}" if value else f"{key}-" for key, value in changes.items()]
             self._say(
                 "Warning: you may not change which projects share their names with this one. Use SERVICE.PROJECT, or ask "
-                f"an administrator to run `{shell_command('steer label namespace {} {}', self._namespace, arguments)}`"
+                f"an administrator to run `{shell.shell_command('steer label namespace {} {}', self._namespace, arguments)}`"
             )
 
     async def _is_terminating(self) -> bool:
@@ -418,7 +417,7 @@ class ProjectRunner:
             reasons = "; ".join(f"{name}: {delay}" for name, delay in sorted(self._delays.items()))
             raise StartError(
                 f"not running after {timeout_s:g} s: {reasons or 'old containers are still stopping'}. "
-                f"See `{shell_command('steer -n {} events', self._namespace)}`"
+                f"See `{shell.shell_command('steer -n {} events', self._namespace)}`"
             ) from None
 
     # --- down ---

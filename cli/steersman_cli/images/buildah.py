@@ -26,9 +26,9 @@ from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.machine import debian
+from steersman_common import shell
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
-from steersman_common.shell import shell_command
 
 # Containers of a build share the host's network and need no runtime; Docker's format keeps HEALTHCHECK.
 BUILD = ("build", "--isolation", "chroot", "--format", "docker", "--layers")
@@ -246,7 +246,7 @@ def _rootless_advice(subuid: Path = Path("/etc/subuid")) -> str:
             return ""
     return (
         f". Building without root needs subordinate IDs, and {subuid} has none for you. Build with sudo, or add a free "
-        f"range: {shell_command('sudo usermod --add-subuids 200000-265535 --add-subgids 200000-265535 {}', user)}"
+        f"range: {shell.shell_command('sudo usermod --add-subuids 200000-265535 --add-subgids 200000-265535 {}', user)}"
     )
 
 

@@ -385,3 +385,10 @@ def test_a_slice_that_is_labelled_headless_gets_no_packets():
     piece = make_slice(["10.244.2.9"])
     piece.metadata.labels["service.kubernetes.io/headless"] = ""
     assert rules(make_service(), piece) == NO_RULES
+
+
+def test_a_shared_address_gets_rules_only_for_the_ports_that_the_service_holds():
+    service = balanced(ports=[{"name": "http", "port": 80}, {"name": "other", "port": 81}]).to_dict()
+    service["status"]["loadBalancer"]["ingress"][0]["ports"] = [{"port": 81, "protocol": "TCP"}]
+    elements = rules(Service.from_dict(service), make_slice(["10.244.1.5"])).elements
+    assert {key for _, key in elements if key.startswith("192.0.2.1 .")} == {"192.0.2.1 . 6 . 81"}

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import json
+from types import SimpleNamespace
+
 import click
 import pytest
 
+from control.registry import REGISTRY
+from control.simulation import forecast as forecasts
 from steersman.v1 import objects_pb2, simulation_pb2
-from steersman_cli.commands.insight.whatif import lines_of, whatif
+from steersman_cli.commands.insight.whatif import forecast_rows, lines_of, whatif
 from steersman_cli.main import steer
 
 Thing = simulation_pb2.Forecast.Thing
@@ -53,3 +58,21 @@ def test_the_form_of_the_forecast_may_be_said_behind_the_command(words: str) -> 
 def test_an_unknown_command_is_a_usage_error() -> None:
     with pytest.raises(click.ClickException, match="nosuch"):
         whatif.main(["nosuch"], standalone_mode=False)
+
+
+@pytest.mark.parametrize("replaced", [True, False])
+def test_a_forecast_names_the_emptydirs_that_are_lost(replaced):
+    def state(name):
+        owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "controller": True}
+        metadata = {"name": name, "namespace": "shop", "uid": name, "ownerReferences": [owner]}
+        spec = {"nodeName": "n1", "containers": [], "volumes": [{"name": "uploads", "emptyDir": {}}]}
+        key = f"/core/pods/shop/{name}"
+        return {
+            key: SimpleNamespace(
+                key=key, value=json.dumps({"kind": "Pod", "metadata": metadata, "spec": spec}).encode()
+            )
+        }
+
+    result = forecasts.forecast(state("old"), state("new") if replaced else {}, REGISTRY, lambda *_: True)
+    (row,) = forecast_rows(result, "shop")
+    assert row[2].endswith("the files in emptyDir uploads are lost")
