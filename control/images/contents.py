@@ -157,12 +157,15 @@ class Contents:
         return sum(known.pop(digest, 0) for digest in removed)
 
     def _remove_old(self, digests: list[str]) -> list[str]:
-        before = self._clock.now().timestamp() - YOUNG_S
+        now = self._clock.now().timestamp()
         removed = []
         for digest in digests:
             path = self._path(digest)
             try:
-                if path.stat().st_mtime < before:
+                age_s = now - path.stat().st_mtime
+                if age_s < -YOUNG_S:  # a wrong clock has dated it
+                    os.utime(path)
+                elif age_s > YOUNG_S:
                     path.unlink()
                     removed.append(digest)
             except FileNotFoundError:
