@@ -7,6 +7,7 @@ nanoseconds, so a pod's events sort chronologically, together with the scheduler
 
 from __future__ import annotations
 
+import logging
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -15,6 +16,8 @@ import msgspec
 
 from steersman.clock import Clock, nanoseconds, rfc3339
 from steersman.types.core import Pod
+
+log = logging.getLogger(__name__)
 
 CACHE_SIZE = 1_024  # distinct events whose counts are remembered; a busy node has a few per pod
 COMPONENT = "kubelet"  # the name that tools know the node's agent by
@@ -36,6 +39,7 @@ class EventRecorder:
         self._sink = sink
         self._seen: OrderedDict[tuple[str, ...], _EventSeries] = OrderedDict()
         self._stamp = 0
+        self._lasting: dict[tuple[str, str], Callable[[], bool]] = {}  # by reason and message
 
     def pod(
         self, pod: Pod, reason: str, message: str, *, warning: bool = False, container: str = "", init: bool = False
@@ -63,6 +67,19 @@ class EventRecorder:
         """Record an event about the node itself; such events live in the namespace default."""
         reference = {"kind": "Node", "apiVersion": "v1", "name": self._node, "uid": self._node}
         self._record(reference, "default", reason, message, warning=warning)
+
+    def lasting(self, reason: str, message: str, persists: Callable[[], bool]) -> None:
+        """Log and record a warning about the node, unless it is known. `repeat_lasting` repeats it while it `persists`."""
+        if (reason, message) not in self._lasting:
+            log.warning("%s", message)
+            self.node(reason, message, warning=True)
+        self._lasting[reason, message] = persists
+
+    def repeat_lasting(self) -> None:
+        """Record the warnings whose cause persists again, before their Events expire."""
+        self._lasting = {warning: persists for warning, persists in self._lasting.items() if persists()}
+        for reason, message in self._lasting:
+            self.node(reason, message, warning=True)
 
     def _record(self, reference: dict[str, str], namespace: str, reason: str, message: str, *, warning: bool) -> None:
         key = (reference["kind"], reference["uid"], reference.get("fieldPath", ""), reason, message)

@@ -74,7 +74,7 @@ class Listeners:
     async def run(self, parts: Parts, cluster_ca: Callable[[], bytes], images: ServeImages | None = None) -> None:
         """Serve until cancelled."""
         for problem in self._problems:
-            parts.events.node("PortUnavailable", problem, warning=True)
+            parts.events.lasting("PortUnavailable", problem, lambda: True)  # ports are opened only at the start
         async with asyncio.TaskGroup() as group:
             if self._metrics:
                 group.create_task(keep_running("metrics", partial(httpserver.serve, self._metrics, parts.pages.public)))

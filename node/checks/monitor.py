@@ -48,6 +48,7 @@ class HostMonitor:
         while True:
             self.report(await asyncio.to_thread(self._check))
             await alarm.wait(PERIOD_S)
+            self._events.repeat_lasting()
 
     def _check(self) -> list[Finding]:
         # Whether the clock is synchronized is left to `steer doctor`: an agent cannot tell if it shares a lab's clock.

@@ -40,6 +40,7 @@ class ServingCertificate:
 
     Attributes:
         on_issued: called whenever the cluster's CA has signed a certificate.
+        problem: why the last request for a certificate failed, or "".
     """
 
     def __init__(
@@ -55,7 +56,7 @@ class ServingCertificate:
         self._certificate = _self_signed(self._key, node, clock.now())
         self._signed_with_ca = b""  # the cluster's CAs when the certificate was issued; empty if it is self-signed
         self._context: tuple[bytes, ssl.SSLContext] | None = None  # the trusted CAs, and the context built from them
-        self._problem = ""
+        self.problem = ""
 
     def context(self) -> ssl.SSLContext:
         """The context for a new connection. It asks for a client certificate, but does not require one."""
@@ -88,12 +89,12 @@ class ServingCertificate:
             response = await self._sign(node_pb2.RenewRequest(csr_pem=csr))
         except TokenError as error:
             # One failure is expected: the installer labels a control host's Node only after it is Ready.
-            if self._problem == str(error):
+            if self.problem == str(error):
                 self._warn(f"Clients cannot verify the kubelet API, because its certificate was not issued: {error}")
-            self._problem = str(error)
+            self.problem = str(error)
             return
         self._key, self._certificate, self._signed_with_ca = key, response.certificate_pem, ca
-        self._context, self._problem = None, ""
+        self._context, self.problem = None, ""
         log.info("the kubelet API has a new serving certificate")
         self.on_issued()
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import socket
 from collections.abc import Awaitable, Callable
-from functools import cache, partial
+from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
@@ -17,8 +16,6 @@ from node.parts import Parts
 from node.runtime.images import peers
 from steersman_common import httpserver
 from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
-
-log = logging.getLogger(__name__)
 
 PATHS: Final = PUBLIC | {"pods", "configz"}
 READ_ONLY: Final = Response(
@@ -34,12 +31,11 @@ async def run(
 ) -> None:
     """Serve the API and keep its certificate valid, until cancelled."""
 
-    @cache  # each problem is reported once
     def warn(message: str) -> None:
-        log.warning("%s", message)
-        parts.events.node("ServingCertificateNotIssued", message, warning=True)
+        problem = certificate.problem
+        parts.events.lasting("ServingCertificateNotIssued", message, lambda: certificate.problem == problem)
 
-    certificate = ServingCertificate(
+    certificate: ServingCertificate = ServingCertificate(
         parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.control.cluster_clock
     )
     host, port = listener.getsockname()[:2]

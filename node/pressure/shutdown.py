@@ -65,7 +65,7 @@ class ShutdownManager:
         self._connect = connect
         self._on_change = on_change
         self._is_reported = is_reported
-        self._warnings: set[str] = set()  # the warnings reported since the lock was last acquired
+        self._problem = ""
 
     async def run(self) -> None:
         """Run until cancelled. Connects again when D-Bus or logind is unavailable."""
@@ -85,6 +85,7 @@ class ShutdownManager:
         needed_s = self._periods.total_s + MARGIN_S
         allowed_s = await inhibitor.allow_delay(needed_s)
         if allowed_s >= needed_s:
+            self._problem = ""
             return self._periods
         periods = self._periods.shortened(max(allowed_s - MARGIN_S, allowed_s / 2))
         self._warn(
@@ -99,7 +100,6 @@ class ShutdownManager:
             if not await inhibitor.is_shutting_down():
                 self._set_shutting_down(False)
                 await inhibitor.acquire()
-                self._warnings.clear()
                 while not await inhibitor.is_shutting_down():
                     await inhibitor.changed()
             self._set_shutting_down(True)
@@ -151,7 +151,5 @@ class ShutdownManager:
         return condition()
 
     def _warn(self, message: str) -> None:
-        if message not in self._warnings:
-            self._warnings.add(message)
-            log.warning("%s", message)
-            self._host.events.node("GracefulShutdownProblem", message, warning=True)
+        self._problem = message
+        self._host.events.lasting("GracefulShutdownProblem", message, lambda: self._problem == message)

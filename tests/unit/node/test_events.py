@@ -37,3 +37,13 @@ def test_names_order_as_the_events_happened() -> None:
     names = [document["metadata"]["name"] for document in sent]
     assert len(set(names)) == 4
     assert names == sorted(names)
+
+
+def test_a_lasting_warning_is_repeated_until_its_cause_is_gone() -> None:
+    events, sent, _ = recorder()
+    causes = {"port", "logind"}
+    for cause in ("port", "logind", "port"):
+        events.lasting("Problem", cause, lambda cause=cause: cause in causes)
+    causes.remove("logind")
+    events.repeat_lasting()
+    assert [(event["message"], event["count"]) for event in sent] == [("port", 1), ("logind", 1), ("port", 2)]
