@@ -31,7 +31,7 @@ def test_the_advice_of_move_and_replace_keeps_the_data(lab: Lab, namespace: str)
     lab.steer(*move)
     scale(lab, namespace, 1)
     # Some job runners close standard input.
-    read = ["sh", "-c", '"$@" <&-', "-", STEER, "exec", "-in", namespace, "db-0", "--", "cat", "/data/rows", "-"]
+    read = ["sh", "-c", '"$@" <&-', "-", STEER, "exec", "-i", "-n", namespace, "db-0", "--", "cat", "/data/rows", "-"]
     assert subprocess.check_output(read, env=lab.environment) == b"saved\n"
 
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **database()["spec"]["volumeClaimTemplates"][0]}
