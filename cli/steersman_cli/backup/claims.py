@@ -19,6 +19,7 @@ from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
+from steersman.v1.streams_pb2 import VolumeEnd
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import label, of_kind
@@ -56,7 +57,7 @@ class VolumeRestorer:
     progress: Progress
     target: str = ""
     overwrite: bool = False
-    _staged: dict[str, transfer.Commit] = field(default_factory=dict)  # by the name of the PersistentVolume
+    _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
     def _destination(self, nodes: dict[str, Node], home: str) -> Node:
         """Choose the node to restore on. `home` is the node to which the volume belongs."""
@@ -77,8 +78,8 @@ class VolumeRestorer:
 
         `is_own_copy` means that any data at the destination was left by an earlier run of this restore.
         """
-        if commit := self._staged.pop(volume["metadata"]["name"], None):
-            result = await commit()
+        if swap := self._swaps.get(volume["metadata"]["name"]):
+            result = await asyncio.shield(swap)
         else:
             async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
                 result = await commit()
@@ -144,16 +145,21 @@ class VolumeRestorer:
 
     @asynccontextmanager
     async def prepared(self, targets: Sequence[tuple[SavedVolume, Document]]) -> AsyncIterator[None]:
-        """Check these PersistentVolumes, and unpack their new data. Inside the block, restoring one only swaps the data."""
+        """Check these PersistentVolumes, unpack their new data, and start all swaps at once. The block restores each."""
         places = [await self._check(saved, document) for saved, document in targets]
         async with AsyncExitStack() as stack:
-            stack.callback(self._staged.clear)
+            commits = {}
             for (saved, document), (volume, node) in zip(targets, places, strict=True):
                 staging = self._stage(saved, document, node, moves=volume.node not in ("", node.name))
-                self._staged[volume.name] = await stack.enter_async_context(staging)
+                commits[volume.name] = await stack.enter_async_context(staging)
             for saved, document in targets:  # a pod may have started meanwhile
                 await self._check(saved, document)
-            yield
+            self._swaps = {name: asyncio.ensure_future(commit()) for name, commit in commits.items()}
+            try:
+                yield
+            finally:
+                await asyncio.gather(*self._swaps.values(), return_exceptions=True)
+                self._swaps = {}
 
     async def _mark(self, volume: Document, node: str | None) -> None:
         await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
@@ -186,7 +192,7 @@ class VolumeRestorer:
         node_documents = (await self.client.list("nodes")).items
         nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
         (volume,) = compare([document], node_documents, {})
-        if self.overwrite and _has_data(volume):
+        if self.overwrite and _has_data(volume) and volume.name not in self._swaps:
             await placement.check_unused(self.client, volume)
         return volume, self._destination(nodes, volume.node)
 

@@ -225,10 +225,17 @@ class Restorer:
                 name, details = claim or volume.claim.rpartition("/")[2], volume.to_dict()
                 is_newer = details["deleted"] >= self._backup.manifest.time
                 if is_newer and (volume.claim, volume.status) == (f"{namespace}/{name}", TRASHED):
+                    command = shell_command(
+                        "steer volume restore {} --claim {}-{}",
+                        volume.name,
+                        name,
+                        volume.name[-6:],
+                        namespace=namespace,
+                    )
                     self._progress.warn(
                         f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
                         f"{details['deleted']}, expires at {details['expires']}). To get it in a second claim, run "
-                        f"`{shell_command('steer volume restore {} --claim {}-newer', volume.name, name, namespace=namespace)}`"
+                        f"`{command}`"
                     )
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:

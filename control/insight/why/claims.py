@@ -16,6 +16,7 @@ from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, node_of
 from steersman_common.references import claim_names
+from steersman_common.volumedata import RESTORING
 
 STATE: Final = "is not bound"
 CREATE: Final = "create it, or fix the claim name in the pod"
@@ -99,6 +100,11 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
     cause = f"PersistentVolumeClaim {claim.name} names PersistentVolume {name}"
     restore = _or_restore("recreate the claim without volumeName to get an empty volume", claim.namespace, claim.name)
     volume = view.get(PersistentVolume, "", name)
+    if volume is None and RESTORING in claim.metadata.annotations:
+        return (
+            f"PersistentVolumeClaim {claim.name} waits for its data from a backup",
+            "wait for the restore to finish. If it was interrupted, repeat it with the same arguments",
+        )
     if volume is None:
         from_trash = "if `steer volume list` shows it in this namespace's trash, use `steer volume restore`. Otherwise"
         if view.is_missing(PersistentVolume, "", name):

@@ -206,7 +206,7 @@ async def test_restoring_a_backup_mentions_newer_data_in_the_trash(world: Any) -
         for restoring in (restorer.namespace("shop", ""), restorer.claim("shop", claim_name, "")):
             with pytest.raises(BackupError, match="has no"):
                 await restoring
-        assert "".join(warnings).count(f"steer volume restore {name} --claim data-newer -n shop") == count
+        assert "".join(warnings).count(f"steer volume restore {name} --claim data-{name[-6:]} -n shop") == count
 
 
 async def rounds(world: Any, count: int) -> None:
