@@ -121,7 +121,7 @@ def test_an_interrupted_command_can_be_repeated(
         if "warning: the cluster was not removed from your configuration" in result.output:
             assert (
                 run(
-                    partial(userconfig.remove, Host(progress=print), "steersman", f"https://{ADDRESS}:6443"),
+                    partial(userconfig.remove, Host(progress=print), "steersman", "https://127.0.0.1:6443"),
                     machine.env,
                 ).status
                 == 0
