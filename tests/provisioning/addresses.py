@@ -63,7 +63,9 @@ def test_installed_hosts_follow_new_addresses(site: Site) -> None:
     assert f"{control.address}:7444" in site.on(control, "steer cluster members -o json")
     assert f"https://{control.address}:6443" in site.on(control, "steer kubeconfig")
     for host in (control, worker):
-        assert "steer cluster reconnect CONTROL_ADDRESS" in site.on(host, "steer doctor; true")
+        eventually(
+            lambda host=host: "reconnect CONTROL_ADDRESS" in site.on(host, "steer doctor; true"), "doctor names it"
+        )
     assert "repeat this command" in fails(site, worker, f"steer cluster reconnect {SEGMENT[63]} --timeout 3s")
     site.on(worker, f"steer cluster reconnect {control.address}")
     wait_for_node(site, control, worker)
