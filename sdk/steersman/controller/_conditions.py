@@ -28,6 +28,8 @@ class Conditions:
         """Add or replace a condition. Its transition time changes only with its status."""
         if "status" not in self._model._fields:
             raise ValueError(f"{self._model.KIND} has no conditions: declare the field `status` in its class")
+        if not self.are_standard:
+            raise ValueError(f"status.conditions of {self._model.KIND} must be a list of objects")
         text = "Unknown" if status is None else str(bool(status))
         previous = _find(self._stored.to_dict(), condition_type)
         since = previous.get("lastTransitionTime") if previous.get("status") == text else None
@@ -48,6 +50,13 @@ class Conditions:
         self._store(conditions)
 
     @property
+    def are_standard(self) -> bool:
+        """Whether `status.conditions` is unset or a list of objects."""
+        document = self._model.to_dict()
+        status = document.get("status") or {}
+        return isinstance(status, dict) and (status.get("conditions") or []) == _listed(document)
+
+    @property
     def has_failure(self) -> bool:
         """Whether the stored object reports a failure of this controller."""
         return bool(_find(self._stored.to_dict(), self._failure_type))
@@ -58,13 +67,13 @@ class Conditions:
         if (manages_ready and ready.get("status") == "True") or self._is_withdrawn(ready):
             self.set(READY, False, FAILED, f"{self._failure_type}: {message}")
 
-    def clear_failure(self) -> None:
-        """Undo `report_failure`, unless the function has set the conditions itself."""
+    def clear_failure(self, *, restores_ready: bool) -> None:
+        """Undo `report_failure`. If the function has not set Ready again, it is restored or becomes unknown."""
         document = self._model.to_dict()
         if failure := _find(document, self._failure_type):
             self._store([condition for condition in _listed(document) if condition != failure])
         if self._is_withdrawn(_find(document, READY)):
-            self.set(READY, True, "Reconciled", "")
+            self.set(READY, restores_ready or None, "Reconciled", "")
 
     def _is_withdrawn(self, ready: Document) -> bool:
         """Return whether Ready is false only because of `report_failure`."""

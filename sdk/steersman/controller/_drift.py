@@ -9,7 +9,7 @@ No schema is needed: `metadata.managedFields` shows which fields are atomic, and
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable
-from functools import reduce
+from functools import partial, reduce
 from typing import Any, Final
 
 import msgspec
@@ -22,13 +22,13 @@ Path = tuple[str | int, ...]
 _KEY_DEFAULTS: Final = {"protocol": "TCP"}
 
 
-def contains(actual: Any, desired: Any) -> bool:
+def contains(actual: Any, desired: Any, *, omits_empty: bool = False) -> bool:
     """Return whether `actual` equals `desired`, apart from additional fields such as defaults."""
     if isinstance(desired, dict) and isinstance(actual, dict):
-        return all(contains(actual.get(field), value) for field, value in desired.items())
+        return all(contains(actual.get(field), value, omits_empty=omits_empty) for field, value in desired.items())
     if isinstance(desired, list) and isinstance(actual, list):
-        return len(actual) == len(desired) and all(map(contains, actual, desired))
-    return bool(actual == desired)
+        return len(actual) == len(desired) and all(map(partial(contains, omits_empty=omits_empty), actual, desired))
+    return bool(actual == desired) or (omits_empty and actual is None and not desired)
 
 
 def fields_of(entries: Iterable[Document]) -> Document:
@@ -50,12 +50,15 @@ class Repair:
 
     Attributes:
         suspects: The fields and list items that are not desired, and are next to one that was missing or different.
+            Replicas, and items with a name of their own, such as sidecars, are not suspects.
         renamed: The suspects that are in the position of a missing list item, and differ from it only in their key.
+        has_filled_values: Whether somebody has set a field that should be empty. An apply ignores most empty values.
     """
 
     def __init__(self, current: Document, desired: Document) -> None:
         self.suspects: list[Path] = []
         self.renamed: list[Path] = []
+        self.has_filled_values = False
         fields = fields_of(current["metadata"].get("managedFields", ()))
         self._spec = self._restore(current.get("spec"), desired.get("spec"), fields.get("f:spec"), ())
 
@@ -88,12 +91,16 @@ class Repair:
         if isinstance(actual, list) and isinstance(desired, list) and fields:
             return self._restore_items(actual, desired, fields, path)
         if fields == {} or not (isinstance(actual, dict) and isinstance(desired, dict)):
+            self.has_filled_values |= fields == {} and bool(actual) and desired in ("", 0, [], {})
             return desired  # an atomic value
+        if desired.get("value") == "" and "valueFrom" in actual.keys() - desired.keys():  # an environment variable
+            self.has_filled_values = True
+            return desired
         if any(
             name not in actual or (not isinstance(value, dict | list) and value != actual[name])
             for name, value in desired.items()
         ):
-            self.suspects += [(*path, name) for name in actual if name not in desired]
+            self.suspects += [(*path, name) for name in actual if name not in desired and name != "replicas"]
         return actual | {
             name: self._restore(actual.get(name), value, (fields or {}).get(f"f:{name}"), (*path, name))
             for name, value in desired.items()
@@ -112,10 +119,17 @@ class Repair:
                 missing.append((index, {name: value for name, value in item.items() if name not in key}))
             children = next((child for owned, child in keyed if contains(owned, key)), None)
             restored.append(self._restore(match, item, children, (*path, index)))
-        for position, other in enumerate(others if missing else (), len(restored)):
-            self.suspects.append((*path, position))
-            if any(values and actual.index(other) == index and contains(other, values) for index, values in missing):
+        for position, other in enumerate(others, len(restored)):
+            if any(
+                values and actual.index(other) == index and contains(other, values, omits_empty=True)
+                for index, values in missing
+            ):
                 self.renamed.append((*path, position))
+            names = {desired[index].get("name") for index, _ in missing}
+            if missing and (
+                names & {None, other.get("name")} or "name" not in other or (*path, position) in self.renamed
+            ):
+                self.suspects.append((*path, position))
         return restored + others
 
 

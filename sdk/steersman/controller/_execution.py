@@ -133,6 +133,11 @@ class Executor(Runtime[Key]):
                 if error.reason != "Invalid" or not (removed := await repair.obstacles(is_valid)):
                     raise
             else:
+                # If the apply has changed the object, the next call gets here again.
+                if repair.has_filled_values and work.newest(change.kind, current) is current:
+                    spec = repair.without(())
+                    if await is_valid(spec) and await self._write(work, change.kind, patch_to(spec)):
+                        work.rewritten = f"{current.kind} {current.name}"
                 return
         await self._write(work, change.kind, patch_to(repair.without(removed)))
         work.rewritten, fields = f"{current.kind} {current.name}", ", ".join(map(describe, removed))

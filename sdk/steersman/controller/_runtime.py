@@ -13,6 +13,7 @@ import collections
 import datetime as dt
 import logging
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from prometheus_client import Counter
@@ -41,8 +42,30 @@ SLOW_S: Final = 60.0  # report a function that is still running after this time
 MAX_CONFLICTS: Final = 14
 MAX_REWRITES: Final = 50  # reconciliations in a row that write although their input is unchanged
 STUCK_S: Final = 60.0  # report an applied object that is still terminating this long after its grace period
+# An error's text may differ in each attempt. After MAX_MESSAGES texts, report only one in each period.
+MAX_MESSAGES: Final = 5
+MESSAGE_PERIOD_S: Final = 300.0
 
 ERRORS = Counter("steersman_controller_errors_total", "Failed reconciliations", ["controller"])
+
+
+@dataclass
+class _Failure:
+    """The reports about one failing generation of an object."""
+
+    version: tuple[str, int]  # the UID and the generation
+    message: str = ""
+    messages: int = 0
+    changed_at: float = 0.0
+    is_saved: bool = False
+
+    def admits(self, message: str, now: float) -> bool:
+        """Return whether to report a message. Each report is a write, which may wake other failing controllers."""
+        if message != self.message:
+            if self.messages >= MAX_MESSAGES and now - self.changed_at < MESSAGE_PERIOD_S and self.is_saved:
+                return False
+            self.message, self.messages, self.changed_at = message, self.messages + 1, now
+        return True
 
 
 class FunctionRuntime(Executor):
@@ -70,7 +93,7 @@ class FunctionRuntime(Executor):
         self._active: dict[Key, Reconciliation] = {}
         self._conflicts = collections.Counter[Key]()
         self._rewrites = collections.Counter[Key]()
-        self._saved_failures: dict[Key, tuple[str, int]] = {}  # the UID and generation whose status got a failure
+        self._failing: dict[Key, _Failure] = {}
         self._sets_ready = False
         self._draining = False
 
@@ -100,7 +123,7 @@ class FunctionRuntime(Executor):
         if obj is None or not self._selects(obj):
             del self._conflicts[key], self._rewrites[key]
             self._warned.pop(key, None)
-            self._saved_failures.pop(key, None)
+            self._failing.pop(key, None)
             return [NOTHING]
         work = self._active[key] = Reconciliation(self._settings, self.watches, obj, self._clock.now(), cause=cause)
         try:
@@ -118,7 +141,7 @@ class FunctionRuntime(Executor):
                     self._changed(key, revision, is_owned)
             self._wake.set()  # idle workers must see the new timer
         del self._conflicts[key]
-        if self._saved_failures.pop(key, None):
+        if self._failing.pop(key, None):
             self._warned.pop(key, None)
         work.plan.again(self._settings.resync_s)
         return [work.plan.result()]
@@ -150,9 +173,14 @@ class FunctionRuntime(Executor):
             return
         log.error("%s: cannot reconcile %s", self.name, subject, exc_info=error)
         message = f"{type(error).__name__}: {error}"[:MESSAGE_MAX]
-        self._record_once(work, WARNING, FAILED, message)
         self._errors.inc()
         self._on_error(error)
+        version = work.obj.uid, work.obj.metadata.generation
+        if key not in self._failing or self._failing[key].version != version:
+            self._failing[key] = _Failure(version)
+        if not self._failing[key].admits(message, self._clock.monotonic()):
+            return
+        self._record_once(work, WARNING, FAILED, message)
         try:
             await self._save_failure(work, error, message)
         except (StaleError, LeadershipLostError):
@@ -180,12 +208,13 @@ class FunctionRuntime(Executor):
         await self._save_with_condition(work, Call(self._settings, self.watches, call.obj, work.now), message)
 
     async def _save_with_condition(self, work: Reconciliation, call: Call, message: str) -> None:
-        handled, version = call.edit(), (work.obj.uid, work.obj.metadata.generation)
+        handled, failure = call.edit(), self._failing[work.key]
         is_shared = _writes.shares_status(call.obj, self.name)
         # Another controller may remove conditions that it does not know. Adding ours again would never end.
-        was_removed = is_shared and self._saved_failures.get(work.key) == version and not call.conditions.has_failure
+        was_removed = is_shared and failure.is_saved and not call.conditions.has_failure
         # Without a status subresource, each condition would start a new generation, and so need another condition.
-        if has_custom_status(self._settings.kind) and self._settings.kind in self._with_status and not was_removed:
+        has_conditions = has_custom_status(self._settings.kind) and self._settings.kind in self._with_status
+        if has_conditions and call.conditions.are_standard and not was_removed:
             call.conditions.report_failure(message, manages_ready=self._sets_ready or not is_shared)
         try:
             await self._save_status(work, call.edit())
@@ -194,7 +223,7 @@ class FunctionRuntime(Executor):
                 raise
             await self._save_status(work, handled)
             self._warn(work, "StatusNotSaved", f"the CustomResourceDefinition must allow status.conditions: {error}")
-        self._saved_failures[work.key] = version
+        failure.is_saved = True
 
     async def _handle_error(
         self, handler: ErrorHandler[Any], work: Reconciliation, call: Call, error: Exception
@@ -246,7 +275,8 @@ class FunctionRuntime(Executor):
         for obj in work.terminating:  # only now, because a later write may release the object
             _check_not_stuck(work, obj)
         if has_custom_status(self._settings.kind) and not (work.rewritten and self._rewrites[work.key] >= MAX_REWRITES):
-            work.conditions.clear_failure()
+            # A function that does not use `set_condition` may set Ready only once.
+            work.conditions.clear_failure(restores_ready=not self._sets_ready)
         await self._save_status(work, work.edit())
         self._check_convergence(work.key, work)
 

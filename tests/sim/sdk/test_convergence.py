@@ -49,7 +49,9 @@ def specs(port: int) -> dict[Any, Any]:
         "name": "web",
         "image": "web",
         "args": ["serve"],
-        "env": [{"name": "PORT", "value": str(port)}],
+        "command": [],
+        "stdin": False,
+        "env": [{"name": "PORT", "value": str(port)}, {"name": "EMPTY", "value": ""}],
         "ports": [{"name": "http", "containerPort": 8080}],
         "readinessProbe": {"httpGet": {"port": 8080}},
         "volumeMounts": [{"name": "data", "mountPath": "/data"}],
@@ -105,6 +107,9 @@ EDITS = [
     (Deployment, put("/spec/strategy", {"type": "RollingUpdate"})),
     (Deployment, put(f"{POD}/nodeSelector/debug", "yes")),
     (Deployment, put(f"{POD}/volumes/0", {"name": "data", "secret": {"secretName": "s"}}, "replace")),
+    (Deployment, put(f"{WEB}/env/1/valueFrom", {"fieldRef": {"fieldPath": "metadata.name"}})),
+    (Deployment, put(f"{WEB}/command", ["sleep"])),
+    (Deployment, put(f"{WEB}/stdin", True)),
     (Deployment, put(f"{WEB}/args/-", "--debug")),
     (Deployment, put(f"{WEB}/readinessProbe", {"tcpSocket": {"port": 1}})),
     (
@@ -113,7 +118,7 @@ EDITS = [
     ),
 ]
 # If such a key is edited while the desired object changes too, the item counts as somebody else's.
-KEYS = {f"{WEB}/name", f"{WEB}/env/0/name", f"{WEB}/volumeMounts/0/mountPath"}
+KEYS = {f"{WEB}/env/1/name", f"{WEB}/name", f"{WEB}/env/0/name", f"{WEB}/volumeMounts/0/mountPath"}
 # What others legitimately manage.
 SIDECAR = {"name": "proxy", "image": "proxy"}
 METRICS = {"name": "metrics", "port": 9090}

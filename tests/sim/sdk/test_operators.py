@@ -66,7 +66,42 @@ async def test_a_failure_withdraws_ready_until_a_call_succeeds(world: World) -> 
     assert {name: entry["status"] for name, entry in failed.items()} == {"Ready": "False", "sized/Reconciled": "False"}
     assert "Not a name" in failed["Ready"]["message"]
     await world.resize(9)
-    assert {name: entry["status"] for name, entry in (await conditions(world)).items()} == {"Ready": "True"}
+    assert {name: entry["status"] for name, entry in (await conditions(world)).items()} == {"Ready": "Unknown"}
+    assert world.take_errors()
+
+
+@simulated
+async def test_errors_whose_text_varies_do_not_make_two_controllers_wake_each_other(world: World) -> None:
+    calls = itertools.count()
+
+    def fail(*_: Any) -> None:
+        raise RuntimeError(f"request {min(next(calls), 200)} failed")
+
+    await world.run(controller("one", Widget)(fail))
+    await start(world, controller("two", Widget)(fail))
+    reported = await conditions(world)
+    await world.pause(60)
+    assert await conditions(world) == reported
+    assert 0 < world.take_errors().count("failed") < 100
+
+
+@simulated
+async def test_a_new_spec_that_breaks_a_sidecar_is_reported_and_does_not_remove_it(world: World) -> None:
+    @controller("web", Widget, owns=[Deployment])
+    def web(obj: Widget, context: Context) -> None:
+        desired = deployment()
+        desired.spec.template.spec.containers[0].name = f"c{obj.spec.size}"
+        desired.spec.template.spec["volumes"] = [{"name": f"v{obj.spec.size}", "emptyDir": {}}]
+        context.apply(desired)
+
+    await start(world, web)
+    sidecar = {"name": "sidecar", "image": "b", "volumeMounts": [{"name": "v1", "mountPath": "/v"}]}
+    await world.client.patch(
+        Deployment, "web", {"spec": {"template": {"spec": {"containers": [sidecar]}}}}, format="strategic"
+    )
+    await world.resize(2)
+    assert "volumeMounts" in (await conditions(world))["web/Reconciled"]["message"]
+    assert "sidecar" in str((await world.client.get(Deployment, "web")).spec)
     assert world.take_errors()
 
 
