@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
-from control import registry
+from control import admission, registry
 from control.api.authorization import reviews as access_reviews
-from control.api.simulations import Start
+from control.api.simulations import Settings, Start
 from control.ca.certificates import CertificateAuthority
 from control.controllers.nodes import nodelease
 from control.member import bootstrap
@@ -34,7 +34,7 @@ class FreshSimulation(Simulation):
 
     def __init__(self, start: Start, clock: ManualClock) -> None:
         authority, _ = CertificateAuthority.create(clock)
-        settings = msgspec.structs.replace(start.settings, root_ca=authority.certificate_pem.decode())
+        settings = Settings(admission.Config(service_accounts=True), root_ca=authority.certificate_pem.decode())
         super().__init__(msgspec.structs.replace(start, settings=settings), clock)
         access_reviews.register(self.cluster.context.virtuals, self.cluster.context.authorizer)
         self.cluster.nodes.starts = self._is_configured
