@@ -26,6 +26,7 @@ from steersman._client.pods import PodReference
 from steersman._client.results import ObjectList, WatchEvent, WriteResult
 from steersman._client.thread import LoopThread
 from steersman._client.waits import LONG_WAIT_S, UNSET_TIMEOUT
+from steersman._directreads import read_directly
 from steersman._objects import (
     Typed,
 )
@@ -474,10 +475,12 @@ class BlockingCalls:
         `revision` or `at` reads an earlier state. `at` is a duration ago ("10m"), an RFC 3339 time or a revision. A
         compacted state raises ApiError `Expired`. With `subresource="scale"`, the result is the object's Scale.
         """
-        return self._thread.run(
-            self._client.get(
+        return read_directly(
+            self._client,
+            self._thread,
+            lambda client: client.get(
                 kind, name, namespace, subresource=subresource, revision=revision, at=at, timeout=timeout, **options
-            )
+            ),
         )
 
     def list(
@@ -499,8 +502,10 @@ class BlockingCalls:
 
         `labels` is a selector or a dictionary. `revision` or `at` reads an earlier state, as in `get`.
         """
-        return self._thread.run(
-            self._client.list(
+        return read_directly(
+            self._client,
+            self._thread,
+            lambda client: client.list(
                 kind,
                 namespace,
                 labels=labels,
@@ -512,7 +517,7 @@ class BlockingCalls:
                 stale_ok=stale_ok,
                 timeout=timeout,
                 **options,
-            )
+            ),
         )
 
     def watch(

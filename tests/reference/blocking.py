@@ -74,7 +74,9 @@ def _method(node: Function, *, overloaded: bool) -> Iterator[str]:
     arguments += ["**options"] if forwards else []
     client = "cast(Any, self._client)" if overloaded else "self._client"
     call = f"{client}.{node.name}({', '.join(arguments)})"
-    if isinstance(node, ast.AsyncFunctionDef):
+    if node.name in ("get", "list"):
+        call = f"read_directly(self._client, self._thread, lambda client: {call.replace('self._client', 'client')})"
+    elif isinstance(node, ast.AsyncFunctionDef):
         call = f"self._thread.run({call})"
     elif returns.startswith("Iterator"):
         call = f"self._thread.iterate({call})"
@@ -86,7 +88,7 @@ def _method(node: Function, *, overloaded: bool) -> Iterator[str]:
 
 def write() -> None:
     """Write the module with all imports of the client's modules. Ruff removes the unused ones."""
-    imports = {"from typing import TypedDict, Unpack, cast\n"}
+    imports = {"from typing import TypedDict, Unpack, cast\n", "from steersman._directreads import read_directly\n"}
     for owner in AsyncClient.__mro__[:-1]:
         for node in ast.parse(inspect.getsource(sys.modules[owner.__module__])).body:
             if isinstance(node, ast.Import | ast.ImportFrom) and "__future__" not in ast.unparse(node):

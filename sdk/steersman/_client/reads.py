@@ -6,10 +6,13 @@ import builtins
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
+    Iterable,
+    Iterator,
     Mapping,
     Sequence,
 )
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, cast
 
 import msgspec
 
@@ -19,6 +22,7 @@ from steersman._client.iteration import Batched
 from steersman._client.results import ObjectList, WatchEvent
 from steersman._client.watches import resumed_watch, with_simulated_timeout
 from steersman.manifests import Document
+from steersman.models._base import Resource
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
@@ -107,7 +111,7 @@ class Reads(ClientBase):
             TimeoutError: the watch has run for `timeout` seconds.
         """
         batches = (
-            (self._event(kind, event) for event in events)
+            self._events(kind, events)
             async for events in self._resumed_watch(kind, namespace, labels, fields, revision, timeout)
         )
         return Batched(batches, timeout, f"watching {getattr(kind, 'PLURAL', kind)}")
@@ -129,9 +133,12 @@ class Reads(ClientBase):
             raise ValueError(f"{namespace!r} is not a namespace: to select by labels, pass labels={namespace!r}")
         return str(selectors.from_labels(labels)) if isinstance(labels, Mapping) else labels
 
-    def _event(self, kind: Kind, event: pb.WatchEvent) -> WatchEvent[Any]:
-        obj = event.object
-        return WatchEvent(_EVENT_TYPES[event.kind], self._decode(kind, obj.json), obj.revision, obj.cause)
+    def _events(self, kind: Kind, events: Iterable[pb.WatchEvent]) -> Iterator[WatchEvent[Any]]:
+        is_model = isinstance(kind, type) and issubclass(kind, Resource)
+        decode = cast(Any, kind).decode if is_model else partial(self._decode, kind)
+        for event in events:
+            obj = event.object
+            yield WatchEvent(_EVENT_TYPES[event.kind], decode(obj.json), obj.revision, obj.cause)
 
     def watch_batches(
         self,

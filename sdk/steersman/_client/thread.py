@@ -40,7 +40,7 @@ class LoopThread:
 
     def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run a coroutine and return its result. An interruption, such as Ctrl-C, cancels it."""
-        if problem := self._deadlock():
+        if problem := self.deadlock():
             coroutine.close()
             raise RuntimeError(problem)
         messages: list[str] = []
@@ -56,7 +56,7 @@ class LoopThread:
             warnings.warn(message, stacklevel=3)
         return result
 
-    def _deadlock(self) -> str:
+    def deadlock(self) -> str:
         """Return why a call from this thread would never finish, or ""."""
         if os.getpid() != self._pid:
             return "this Client was created before the process forked: call Client.connect() in the child"

@@ -23,6 +23,7 @@ log = logging.getLogger("steersman.client")
 RESUME_BACKOFF_S: Final = (0.02, 0.1, 0.3, 1.0)  # between attempts; the last value repeats
 # Failures before a warning is logged: about ten seconds, which is longer than a change of leader.
 QUIET_FAILURES: Final = 15
+_BOOKMARK: Final = pb.WatchEvent.BOOKMARK  # the lookup in a message class is slow
 SIMULATED_IDLE_S: Final = 330.0  # a simulated watch without a timeout ends after this long without events
 
 
@@ -119,7 +120,7 @@ async def resumed_watch(
         try:
             async for response in open_stream(revision):
                 backoff.failures = 0
-                events = [event for event in response.events if event.kind != pb.WatchEvent.BOOKMARK]
+                events = [event for event in response.events if event.kind != _BOOKMARK]
                 if response.synced or revision:
                     revision = response.revision
                 if delivered is not None:

@@ -18,6 +18,7 @@ import msgspec
 
 ABSENT: Final[dict[str, Any]] = {}  # the source of a model that stands for an unset field; compared by identity
 SCALARS: Final = (str, int, float, bool)
+_IMMUTABLE: Final = frozenset(SCALARS)
 _Unparsed = dict[str, msgspec.Raw] | None
 parse_shallow: Final[Callable[[Any], Any]] = msgspec.json.Decoder(_Unparsed | list[_Unparsed]).decode
 _parse_object: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -87,7 +88,8 @@ class Field:
         """A faster `load` of unparsed JSON for the common types. It raises ValidationError for null and other types."""
         base, arguments = split(self.hint)
         if is_model(base):
-            return lambda raw: base._wrap(_parse_object(raw))
+            wrap = base._wrap
+            return lambda raw: wrap(_parse_object(raw))
         if base is list and is_model(arguments[0]):
             return lambda raw: list(map(arguments[0]._wrap, _parse_objects(raw)))
         if self.hint in (str, int, bool, list[str], dict[str, str]):
@@ -106,7 +108,7 @@ class Field:
         if type(raw) is msgspec.Raw and (read := self._read):
             try:
                 value = read(raw)
-                return value if type(value) in SCALARS else model.__dict__.setdefault(self.name, value)
+                return value if type(value) in _IMMUTABLE else model.__dict__.setdefault(self.name, value)
             except msgspec.ValidationError:
                 pass
         if (source := self.source(model)) is None:

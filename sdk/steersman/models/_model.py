@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import inspect
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar, Self, dataclass_transform, get_origin
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Self, dataclass_transform, get_origin
 
 import msgspec
 
@@ -57,8 +57,8 @@ class Model:
     @classmethod
     def _wrap(cls, source: dict[str, Any] = ABSENT) -> Self:
         """Create a model that is backed by `source`, without copying or validating it."""
-        model = object.__new__(cls)
-        object.__setattr__(model, "_source", source)
+        model = _new(cls)
+        _set_source(model, source)
         return model
 
     @classmethod
@@ -170,6 +170,11 @@ class Model:
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.to_dict() or ''})"
+
+
+# Reading a field of a nested object creates a model, so these skip `__init__` and `__setattr__` in the fastest way.
+_new: Final = object.__new__
+_set_source: Final = vars(Model)["_source"].__set__
 
 
 def _local_types(cls: type) -> dict[str, Any] | None:
