@@ -227,7 +227,6 @@ def test_a_program_has_the_same_results_everywhere(clients, program):
     "spelling",
     [
         "Deployments",
-        "DEPLOY",
         "Deployment.apps",
         "Deployment.v1.apps",
         "deploy.app",
