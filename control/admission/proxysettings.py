@@ -33,12 +33,12 @@ def validate(request: Request, _view: View) -> ApiError | None:
             request.warnings.append(
                 f"annotation {RESERVED_HOSTS}: {host!r} is ignored: write a host like shop.example or *.shop.example"
             )
-    for key in (ALLOWED_CIDRS, ALLOWED_SOURCES):
+    for key, example in ((ALLOWED_CIDRS, "127.0.0.1/32"), (ALLOWED_SOURCES, "10.8.0.0/24")):
         for cidr in listed(annotations.get(key, "")):
             try:
                 ipaddress.ip_network(cidr, strict=False)
             except ValueError:
-                request.warnings.append(f"annotation {key}: {cidr!r} is ignored: write a CIDR like 127.0.0.1/32")
+                request.warnings.append(f"annotation {key}: {cidr!r} is ignored: write a CIDR like {example}")
     return None
 
 
