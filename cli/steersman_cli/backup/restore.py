@@ -197,7 +197,7 @@ class Restorer:
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
-                f"{self._sources.other_backup(key)}"
+                f"{self._sources.other_backup(key, into)}"
             )
         into_namespace, _, into_name = (into or name).rpartition("/")
         into_namespace = into_namespace or namespace

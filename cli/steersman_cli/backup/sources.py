@@ -99,7 +99,7 @@ class Sources:
         metadata = {"name": name, "namespace": namespace, "uid": ""}
         return {"apiVersion": "v1", "kind": CLAIM_KIND, "metadata": metadata, "spec": request}
 
-    def other_backup(self, claim: str) -> str:
+    def other_backup(self, claim: str, into: str = "") -> str:
         """Return a hint for an error message that names the newest backup with this claim, or ""."""
         restic = self._backup.restic
         tags = {tag for snapshot in restic.snapshots(f"claim={claim}") for tag in snapshot["tags"]}
@@ -110,10 +110,10 @@ class Sources:
         ]
         if not candidates:
             return ""
-        return (
-            f". The newest backup with that claim is {candidates[-1]}: "
-            f"{shell_command('steer backup restore {} --claim {}', candidates[-1], claim)}"
+        command = shell_command(
+            "steer backup restore {} --claim {} --into={}", candidates[-1], claim, [into] if into else []
         )
+        return f". The newest backup with that claim is {candidates[-1]}: {command}"
 
     def older_backups(self) -> str:
         """Return a hint for an error message if the cluster has older backups, or ""."""

@@ -160,6 +160,15 @@ class VolumeStreams:
                         peer.send(Frame(stdout=chunk))
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
+    def _check_owner(self, volume: PersistentVolume) -> None:
+        """Raise ConfigError if another volume has this volume's path here, because it adopted an old copy."""
+        path, assigned = provisioned.path_of(volume), dict(self._assignments.volumes)
+        for other in assigned.values():
+            if other.name != volume.name and is_local(other) and provisioned.path_of(other) == path:
+                raise ConfigError(f"{path} has the data of the volume {other.name}: choose another node")
+        if volume.name not in assigned and str(path) in self._trash.paths():
+            raise ConfigError(f"{path} has the data of a volume in the trash: choose another node")
+
     def _check_room_for_both(self, volume: PersistentVolume, size: int) -> None:
         """Raise ConfigError if new data of this size would leave the trash no space for the old data."""
         if volume.metadata.annotations.get(SIZE) == RESERVED:
@@ -175,6 +184,7 @@ class VolumeStreams:
 
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
         overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold
+        self._check_owner(volume)
         if start.spare_bytes and provisioned.has_data(volume, self._notes):
             self._check_room_for_both(volume, start.spare_bytes)
         is_assigned = volume.name in self._assignments.volumes
@@ -195,6 +205,7 @@ class VolumeStreams:
                 peer.send(Frame(volumes_ready=pb.VolumesReady()))
                 if not peer.receive().HasField("volume_end"):
                     raise ConfigError("the import was cancelled, so the volume was not changed")
+            self._check_owner(volume)
             try:
                 layout = restore.commit(sealed)
             finally:

@@ -63,7 +63,7 @@ class Host:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
         self.streams = VolumeStreams(
-            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), keep_free=lambda _: 0)
+            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), paths=set, keep_free=lambda _: 0)
         )
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
@@ -354,3 +354,13 @@ def test_a_long_path_never_follows_a_link_out_of_the_volume(tmp_path: Path) -> N
     with pytest.raises(NotADirectoryError), archives.unpacking(volume) as write:
         write(archive.getvalue())
     assert not any(outside.iterdir())
+
+
+async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(host: Host) -> None:
+    document = host.document(1, watched=True)
+    host.mount(document)
+    archive = await host.export(document)
+    host.assignments.volumes["other"] = PersistentVolume.from_dict(
+        document | {"metadata": document["metadata"] | {"name": "other"}}
+    )
+    assert "data of the volume other" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)

@@ -264,3 +264,16 @@ async def test_trashed_data_cannot_be_adopted_as_an_orphan(world: Any) -> None:
     await delete(world)
     with pytest.raises(ApiError, match="not orphaned, but in the trash"):
         await world.client.create(document | {"metadata": {"name": name, "annotations": {ADOPTED: name}}})
+
+
+async def test_a_volume_cannot_return_to_a_node_where_its_copy_was_adopted(world: Any) -> None:
+    name = await bound_volume(world)
+    await nodes(world, "n2")
+    before = await world.client.get(VOLUMES, name)
+    orphan = listing.Volume(
+        name, listing.ORPHANED, "n2", before["spec"]["local"]["path"], document={"volumeMode": "Filesystem"}
+    )
+    await finish(world, recovery.adopt(world.client, orphan, "shop", "copy", "1Gi"))
+    with pytest.raises(ApiError, match="choose another node"):
+        await recovery.recreate_on(world.client, before, await world.client.get(recovery.Node, "n2"))
+    assert await phases(world) == ["Bound", "Bound"]
