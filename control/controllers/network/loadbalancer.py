@@ -120,6 +120,12 @@ def _assign(service: Service, view: View, allocations: Allocations, plan: Plan) 
     problems = [conflict for address in addresses(service) if (conflict := allocations.port_conflict(address, service))]
     if service.deleting:
         return assigned, []
+    # An edit can break the other rules for sharing. The address stays, so that Services can be edited one by one.
+    for address in assigned if service.key in view.changed and not problems else ():
+        if conflict := allocations.conflict(address, service):
+            plan.add(
+                RecordEvent(reference(service), WARNING, "SharingConflict", f"traffic may be lost, because {conflict}")
+            )
     families, chosen = _families(service, view.pool), []
     for family in families:
         pool = view.pool.of(family)

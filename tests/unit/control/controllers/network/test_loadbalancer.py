@@ -172,3 +172,10 @@ def test_a_port_of_an_external_ip_is_not_assigned(now: Any) -> None:
     external = service("b", type="ClusterIP", externalIPs=["192.0.2.1"])
     (patch,) = reconcile(View((service("a"),), POOL, external=(external,)), now).intents
     assert patch.patch["status"]["loadBalancer"]["ingress"] == [{"ip": "192.0.2.2", "ipMode": "VIP"}]
+
+
+def test_an_edit_that_breaks_the_rules_for_sharing_is_reported(now: Any) -> None:
+    edited = service("b", 81, ingress=has("192.0.2.1"), externalTrafficPolicy="Local", selector={"app": "b"})
+    written, events = given(now, service("a", ingress=has("192.0.2.1")), edited)
+    assert not written
+    assert events[-1].startswith("traffic may be lost, because default/a already uses 192.0.2.1")
