@@ -231,7 +231,7 @@ async def test_a_released_volume_is_adopted_by_a_pending_claim(world: Any) -> No
     while not adopting.done():
         await world.fixpoint()
         await asyncio.wait([adopting], timeout=0.05)
-    assert await adopting == released.name
+    assert (await adopting)["metadata"]["name"] == released.name
     await world.fixpoint()
     assert [(volume.name, volume.status, volume.claim) for volume in await listed(world)] == [
         (released.name, "Bound", "default/recovered")
