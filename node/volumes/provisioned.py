@@ -57,6 +57,7 @@ from steersman_common.localvolumes import (
     missing_message,
     moving_message,
     name_on_node,
+    node_of,
 )
 from steersman_common.trash import RESTORED_FROM
 
@@ -325,14 +326,30 @@ def owns_path(volume: PersistentVolume) -> bool:
     return path_of(volume).name == volume.metadata.annotations.get(ADOPTED, volume.name)
 
 
-def delete(volume: PersistentVolume, notes: Path) -> None:
-    """Delete a volume's layout record, and its data if the reclaim policy is Delete. Raises ConfigError, OSError."""
+def others_at_path(volume: PersistentVolume, volumes: Iterable[PersistentVolume]) -> list[PersistentVolume]:
+    """Return the other volumes that have this volume's path. An adopted copy keeps the path of its original."""
+    return [
+        other
+        for other in volumes
+        if other.name != volume.name and is_local(other) and path_of(other) == path_of(volume)
+    ]
+
+
+def delete(volume: PersistentVolume, notes: Path, volumes: Iterable[PersistentVolume] = ()) -> None:
+    """Delete a volume's layout record, and its data if the reclaim policy is Delete. Raises ConfigError, OSError.
+
+    The data stays if another of this node's `volumes` has it too.
+    """
     path = path_of(volume)
     with volume_lock(volume):  # a clone may be reading the volume
         if shared.is_shared(volume):
             shared.check(path)
         (notes / volume.name).unlink(missing_ok=True)
-        if volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume):
+        if any(node_of(other) == node_of(volume) and not to_delete(other) for other in others_at_path(volume, volumes)):
+            log.warning(
+                "the data of volume %s is not deleted, because another volume has the path %s", volume.name, path
+            )
+        elif volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume):
             staging.remove(path)
             description_of(path).unlink(missing_ok=True)
             log.info("deleted the data of volume %s", volume.name)
@@ -423,7 +440,7 @@ class ProvisionedVolumes:
                 if to_delete(candidate) and candidate.uid not in skipped
             ]:
                 try:
-                    await self._in_thread(delete, volume, self._notes)
+                    await self._in_thread(delete, volume, self._notes, list(self._volumes.values()))
                 except (ConfigError, OSError) as error:
                     log.warning("cannot delete volume %s, will retry: %s", volume.name, error)
                     self._requested.set()

@@ -164,6 +164,24 @@ def test_many_volumes_of_one_node_are_overwritten_together(lab: Lab, namespace: 
     assert lab.steer("backup", "restore", "-n", namespace, "--overwrite", *flags).count("data of claim") == 40
 
 
+def test_a_volume_and_its_adopted_copy_never_share_their_data(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    volume, flags = start_database(lab, namespace), repository_flags(tmp_path)
+    home = lab.pods(namespace)[0].spec.node_name
+    (other,) = {"node-1", "node-2"} - {home}
+    scale(lab, namespace, 0)
+    lab.steer("backup", "create", *flags)
+    restore = ("backup", "restore", "-n", namespace, "--overwrite", *flags)
+    lab.steer(*restore, "--to", other)
+    lab.steer("volume", "adopt", volume, "--claim", "copy", "-n", namespace)
+    assert "choose another node" in lab.run(*restore, "--to", home).stderr
+    lab.steer("delete", "pvc/copy", "-n", namespace)
+    eventually(lambda: lab.client.get("pv", f"{volume}-{home}")["status"]["phase"] == "Released", "a released copy")
+    lab.steer("volume", "delete", f"{volume}-{home}", "--yes")
+    lab.steer("volume", "move", volume, "--to", home)
+    scale(lab, namespace, 1)
+    assert lab.in_pod(namespace, "db-0", "cat /data/rows") == "saved\n"
+
+
 def test_the_data_of_a_lost_node_comes_from_the_last_backup_that_has_it(
     lab: Lab, namespace: str, tmp_path: Path
 ) -> None:

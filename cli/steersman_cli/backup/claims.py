@@ -236,7 +236,6 @@ class VolumeRestorer:
             self.progress.warn(
                 f"the previous data of {name} stays on {volume.node} as an orphaned volume. "
                 f"`{shell_command('steer volume adopt {} --claim NAME', name)}` keeps it, and "
-                f" "
                 f"`{shell_command('steer volume delete {}', name)}` deletes it"
             )
         return node.name

@@ -163,9 +163,8 @@ class VolumeStreams:
     def _check_owner(self, volume: PersistentVolume) -> None:
         """Raise ConfigError if another volume has this volume's path here, because it adopted an old copy."""
         path, assigned = provisioned.path_of(volume), dict(self._assignments.volumes)
-        for other in assigned.values():
-            if other.name != volume.name and is_local(other) and provisioned.path_of(other) == path:
-                raise ConfigError(f"{path} has the data of the volume {other.name}: choose another node")
+        if others := provisioned.others_at_path(volume, assigned.values()):
+            raise ConfigError(f"{path} has the data of the volume {others[0].name}: choose another node")
         if volume.name not in assigned and str(path) in self._trash.paths():
             raise ConfigError(f"{path} has the data of a volume in the trash: choose another node")
 

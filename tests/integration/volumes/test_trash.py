@@ -295,3 +295,12 @@ async def test_a_backup_or_restore_makes_no_copy_that_would_cost_the_trash(host:
     start = test_transfer.Start(mode="IMPORT_OVERWRITE", volumes=[json.dumps(source).encode()], spare_bytes=10 * MIB)
     await transfers.streams.serve(start, peer)
     assert "to keep the current data in the trash" in peer.sent[-1].refused.message
+
+
+async def test_data_that_two_volumes_have_is_erased_only_with_the_last(host: Host) -> None:
+    volume = host.volume("pvc-1", "directory")
+    host.file_in(volume).write_text("rows")
+    provisioned.delete(volume, host.notes, [volume, replace(volume, metadata=replace(volume.metadata, name="other"))])
+    assert host.names() == ["pvc-1"]
+    provisioned.delete(volume, host.notes, [volume])
+    assert host.names() == []
