@@ -107,6 +107,11 @@ class Claims:
         ]
         if not unused:
             return ""
+        if unused == [preferred] and (owner := project_of(self.existing[preferred])) not in ("", self.project):
+            return (
+                f"starts empty, in the new claim {name}, because the claim {preferred} belongs to the project {owner}. "
+                f"If both projects should write to the same files, set `external: true` and `name: {preferred}`"
+            )
         return (
             f"starts empty, in the new claim {name}. If its data is in the claim {' or '.join(unused)}, mount a volume "
             f"with `external: true` and `name: {unused[0]}`"

@@ -171,7 +171,9 @@ class Remover:
                 self._say(f"Warning: the claim {name} was kept, because {reason}. `{command}` deletes it")
             else:
                 await self.delete(VOLUMES, name, wait=True)
-                self._say(f"persistentvolumeclaim/{name} removed")
+                has_data = claim["spec"].get("volumeName") and _binds.DISPOSABLE not in annotations
+                hint = "; `steer volume list` shows whether its data is in the trash" if has_data else ""
+                self._say(f"persistentvolumeclaim/{name} removed{hint}")
                 deleted = True
         return deleted
 

@@ -43,7 +43,7 @@ def named(key, name, **more):
 async def test_two_projects_keep_their_own_claims(world):
     assert await up(world, project("shop")) == ("data", "")
     claim, warning = await up(world, project("blog"))
-    assert (claim, "starts empty" in warning) == ("blog-data", True)
+    assert (claim, "belongs to the project shop" in warning) == ("blog-data", True)
     assert await down(world, project("shop")) == ["blog-data"]
     await down(world, project("blog"), volumes=False)
     assert await up(world, project("blog")) == ("blog-data", "")

@@ -20,6 +20,7 @@ from steersman_cli.volumes import trash
 from steersman_cli.volumes.listing import list_trash
 from steersman_cli.volumes.recovery import CLAIMS, VolumeError, deletion_notice, get_or_none
 from steersman_common.savedobjects import core_kind
+from steersman_common.trash import RESTORED_CLAIM
 
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
@@ -73,6 +74,14 @@ def _claims_of(objects: Iterable[Document], ownership: Document) -> Iterator[Doc
                     yield merge_patch(template, {"metadata": shared | {"name": name}})
 
 
+async def _whereabouts(client: AsyncClient, namespace: str, name: str) -> str:
+    """Say what is known about a deleted claim's data that is not in the trash."""
+    for other in await client.list(CLAIMS, namespace):
+        if other["metadata"].get("annotations", {}).get(RESTORED_CLAIM) == f"{namespace}/{name}":
+            return f"its data was restored as the claim {other['metadata']['name']}. Copy it from there"
+    return "the trash does not have this revision's data. Look for it in `steer volume list`, or in a backup"
+
+
 async def restore_claims(client: AsyncClient, revision: Release, objects: Iterable[Document]) -> None:
     """Before a rollback, bring back the revision's deleted claims from the trash. Raises ApiError, ClickException."""
     ownership = {
@@ -108,7 +117,7 @@ async def restore_claims(client: AsyncClient, revision: Release, objects: Iterab
         ]
         if not volumes:
             if not manifest["spec"].get("volumeName"):
-                print_warnings([f"the claim {name} starts empty: the trash does not have this revision's data"])
+                print_warnings([f"the claim {name} starts empty: {await _whereabouts(client, namespace, name)}"])
             continue
         try:
             await trash.restore(client, volumes[0], "", name, manifest["metadata"])
