@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -61,6 +62,14 @@ def parse(text: str, now: dt.datetime) -> int | dt.datetime:
     if (time - now).total_seconds() > SKEW_S:
         raise ValueError(f"{text} is in the future")
     return time
+
+
+def present(history: History, newest: int, now: dt.datetime) -> PointInTime:
+    """Return the `newest` revision, even if it was written by a clock that is ahead of `now`."""
+    with suppress(TooEarlyError):
+        if (point := resolve(history, now)).revision == newest:
+            return point
+    return PointInTime(newest, str(newest), now)
 
 
 def resolve(history: History, at: int | dt.datetime) -> PointInTime:

@@ -42,13 +42,15 @@ class HistoryReader:
 
     async def at(self, text: str) -> PointInTime:
         """Resolve a request's `at` to a point in time. Raises ApiError."""
-        retained = self.retained()
+        retained, now = self.retained(), self._context.clock.now()
         try:
-            parsed = point_in_time.parse(text, self._context.clock.now())
+            parsed = point_in_time.parse(text, now)
         except ValueError as error:
             raise bad_request(f"at: {error}") from None
         try:
             await self._context.barrier.wait()
+            if parsed == now:
+                return point_in_time.present(retained, self._context.store.revision, now)
             return point_in_time.resolve(retained, parsed)
         except point_in_time.TooEarlyError:
             raise expired_before(text, retained.oldest, retained.since) from None

@@ -60,6 +60,14 @@ def test_a_time_stands_for_the_newest_revision_at_it() -> None:
         point_in_time.resolve(history, 4)
 
 
+@pytest.mark.parametrize("minutes", [-30, 0, 30])
+def test_the_present_is_the_newest_revision_whatever_the_clock_says(minutes: int) -> None:
+    state = Mvcc()
+    for minute in range(2):
+        state.apply(Txn((Put("/a", b"{}"),)), int(NOW.timestamp() * 1000) + minute * 60_000)
+    assert point_in_time.present(History(state), 2, NOW + dt.timedelta(minutes=minutes)).revision == 2
+
+
 def test_revisions_that_changed_nothing_here_do_not_hide_the_oldest_time() -> None:
     from control.store.etcd.mirror import Mirror
 
