@@ -193,7 +193,8 @@ class Restorer:
                 f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
             )
         if document is None or source is None:
-            reason = next((f" ({entry.reason})" for entry in manifest.skipped if entry.what == label("", key)), "")
+            omissions = (*manifest.skipped, *manifest.failed)
+            reason = next((f" ({entry.reason})" for entry in omissions if entry.what == label("", key)), "")
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"

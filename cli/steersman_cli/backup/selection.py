@@ -65,7 +65,15 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             users.setdefault(f"{pod.namespace}/{name}", []).append(pod)
     claims = [c for c in of_kind(objects, "PersistentVolumeClaim") if namespace in ("", c["metadata"]["namespace"])]
     opted_out = {claim_key(claim) for claim in claims if is_opted_out(claim)}
-    selection = Selection(skipped=[*_foreign_volumes(documents), *dict.fromkeys(_inline_volumes(pods))])
+    wanted = {claim["spec"].get("volumeName") for claim in claims if not is_opted_out(claim)}
+    selection = Selection()
+    for name, omission in _foreign_volumes(documents):
+        if name in wanted:
+            advice = f"Back it up in another way, and annotate the claim with {OPT_OUT}=false"
+            selection.failed.append(Omission(omission.what, f"{omission.reason}. {advice}"))
+        else:
+            selection.skipped.append(omission)
+    selection.skipped += dict.fromkeys(_inline_volumes(pods))
     selection.failed += _claims_without_volume(claims, documents)
     for volume in compare(list(filter(is_provisioned, documents)), node_documents, {}):
         subject, node = label(volume.name, volume.claim), volume.node or next(iter(ready), "")
@@ -121,16 +129,16 @@ def _add(groups: list[Group], new: Group) -> None:
     groups.append(new)
 
 
-def _foreign_volumes(documents: Sequence[Document]) -> Iterator[Omission]:
+def _foreign_volumes(documents: Sequence[Document]) -> Iterator[tuple[str, Omission]]:
+    """The PersistentVolumes that a backup cannot read, by name."""
     for document in documents:
         if not is_provisioned(document):
             spec = document["spec"]
             claim = f"{spec['claimRef']['namespace']}/{spec['claimRef']['name']}" if "claimRef" in spec else ""
             source = next((source for source in ("hostPath", "local", "nfs") if source in spec), "non-local")
             kind = f"a volume of the CSI driver {spec['csi']['driver']}" if "csi" in spec else f"a {source} volume"
-            yield Omission(
-                label(document["metadata"]["name"], claim), f"it is {kind} that the cluster did not provision"
-            )
+            name = document["metadata"]["name"]
+            yield name, Omission(label(name, claim), f"it is {kind} that the cluster did not provision")
 
 
 def _inline_volumes(pods: Sequence[Pod]) -> Iterator[Omission]:

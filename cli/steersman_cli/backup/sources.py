@@ -16,7 +16,7 @@ from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
 from steersman_common.shell import shell_command, shell_join
-from steersman_common.volumedata import awaited_backup
+from steersman_common.volumedata import awaited_backup, is_provisioned
 
 Document = dict[str, Any]
 
@@ -46,7 +46,8 @@ class Sources:
         if saved := manifest.volume(volume):
             return self._volumes, saved
         failure = next((entry for entry in manifest.failed if entry.what == what), None)
-        if failure is None:
+        foreign = (each for each in of_kind(self._backup.objects, "PersistentVolume") if not is_provisioned(each))
+        if failure is None or any(document["metadata"]["name"] == volume for document in foreign):
             return None
         candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
         older = await asyncio.to_thread(next, candidates, None)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import Mock
 
 from steersman.types import Node
 from steersman_cli.backup.selection import select_volumes
+from steersman_cli.backup.sources import Sources
 from steersman_cli.volumes.recovery import affinity
 from steersman_common import localvolumes as local
 
@@ -70,3 +72,18 @@ def test_a_claim_that_should_have_data_but_has_no_volume_fails() -> None:
     ]
     claims[0]["metadata"]["annotations"] = {"steersman.io/restoring": "earlier"}
     assert [entry.what for entry in select_volumes(claims).failed] == ["claim shop/restoring", "claim shop/lost"]
+
+
+async def test_a_foreign_volume_makes_a_backup_partial_until_its_claim_is_excluded() -> None:
+    claim = document("PersistentVolumeClaim", "disk", spec={"volumeName": "disk"})
+    objects = [node("a"), volume("disk", csi={"driver": "ebs"}), claim]
+    failed = select_volumes(objects).failed
+    assert [entry.what for entry in failed] == ["claim shop/disk"]
+    assert not select_volumes(objects, "another-namespace").failed
+
+    backup = Mock(objects=objects, manifest=Mock(failed=failed, volume=lambda _name: None))
+    assert await Sources(Mock(backup=backup)).of_claim(claim) is None, "a restore still binds the claim to that volume"
+
+    key, value = failed[0].reason.split()[-1].split("=")
+    claim["metadata"]["annotations"] = {key: value}
+    assert not select_volumes(objects).failed
