@@ -66,21 +66,22 @@ def _table(name: str) -> list[list[str]]:
 
 def _ipv4_addresses() -> Iterator[tuple[str, IPv4Interface]]:
     """See netdevice(7)."""
-    if sys.platform == "linux":
-        import fcntl  # noqa: PLC0415 - Windows has none
+    if sys.platform != "linux":
+        return
+    import fcntl  # noqa: PLC0415 - Windows has none
 
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as channel:
-            size, _ = IFCONF.unpack(fcntl.ioctl(channel, SIOCGIFCONF, IFCONF.pack(0, 0)))
-            buffer = array.array("B", bytes(size + IFREQ_BYTES))
-            size, _ = IFCONF.unpack(fcntl.ioctl(channel, SIOCGIFCONF, IFCONF.pack(size, buffer.buffer_info()[0])))
-            for offset in range(0, size, IFREQ_BYTES):
-                request = buffer[offset : offset + IFREQ_BYTES].tobytes()
-                label = request[:16].partition(b"\0")[0].decode(errors="replace")
-                if label.startswith(OWN_PREFIX):
-                    continue
-                with suppress(OSError):  # the address was removed just now
-                    mask = socket.inet_ntoa(fcntl.ioctl(channel, SIOCGIFNETMASK, request)[20:24])
-                    yield label.partition(":")[0], IPv4Interface((request[20:24], mask))
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as channel:
+        size, _ = IFCONF.unpack(fcntl.ioctl(channel, SIOCGIFCONF, IFCONF.pack(0, 0)))
+        buffer = array.array("B", bytes(size + IFREQ_BYTES))
+        size, _ = IFCONF.unpack(fcntl.ioctl(channel, SIOCGIFCONF, IFCONF.pack(size, buffer.buffer_info()[0])))
+        for offset in range(0, size, IFREQ_BYTES):
+            request = buffer[offset : offset + IFREQ_BYTES].tobytes()
+            label = request[:16].partition(b"\0")[0].decode(errors="replace")
+            if label.startswith(OWN_PREFIX):
+                continue
+            with suppress(OSError):  # the address was removed just now
+                mask = socket.inet_ntoa(fcntl.ioctl(channel, SIOCGIFNETMASK, request)[20:24])
+                yield label.partition(":")[0], IPv4Interface((request[20:24], mask))
 
 
 def find(ip: str, addresses: Sequence[HostAddress]) -> HostAddress | None:
