@@ -16,7 +16,7 @@ import asyncio
 import hashlib
 import signal as signals
 from collections import defaultdict, deque
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
@@ -72,6 +72,7 @@ class FakeRuntime:
         self.shown: dict[str, str] = {}  # images by the place where their files are
         self.updates: list[tuple[str, Resources]] = []  # a pod's uid or a container's name, what it may use since
         self.execs: list[tuple[tuple[str, ...], bool, bool, tuple[int, int] | None]] = []  # argv, tty, stdin, size
+        self.unfinished_pulls: set[str] = set()
         self._present: dict[str, Image] = {}
         self._sandboxes: dict[str, SandboxSpec] = {}
         self._containers: dict[str, Container] = {}
@@ -155,8 +156,9 @@ class FakeRuntime:
     async def remove_image(self, reference_: str) -> None:
         self._present.pop(str(reference.parse(reference_)), None)
 
-    async def discard_unfinished_pulls(self) -> bool:
-        return False
+    async def discard_unfinished_pulls(self, needed: Collection[str] = ()) -> bool:
+        before, self.unfinished_pulls = self.unfinished_pulls, self.unfinished_pulls.intersection(needed)
+        return before != self.unfinished_pulls
 
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:
         self._raise("create_sandbox")

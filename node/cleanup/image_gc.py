@@ -76,14 +76,13 @@ class ImageCollector:
         self._use.observe([image.name for image in self.images], await self._in_use(), self._clock.monotonic())
         if not self._assignments.synced or not self._fuller_than(HIGH_THRESHOLD):
             return
+        await self._runtime.discard_unfinished_pulls(await self._in_use())
         for name in self._use.removable(self._clock.monotonic()):
             if not self._fuller_than(LOW_THRESHOLD):
                 return
             if name not in await self._in_use():
                 log.info("removing unused image %s: disk usage is above the garbage collection threshold", name)
                 await self._runtime.remove_image(name)
-        if self._fuller_than(HIGH_THRESHOLD):
-            await self._runtime.discard_unfinished_pulls()
         if self._fuller_than(HIGH_THRESHOLD):
             self._events.node(
                 "FreeDiskSpaceFailed",
@@ -100,7 +99,7 @@ class ImageCollector:
                 log.info("removing unused image %s: the node has disk pressure", name)
                 await self._runtime.remove_image(name)
                 removed = True
-        return removed or await self._runtime.discard_unfinished_pulls()
+        return removed or await self._runtime.discard_unfinished_pulls()  # needed ones too, rather than a pod
 
     def _fuller_than(self, share: float) -> bool:
         return self._disk - self._free() > share * self._disk

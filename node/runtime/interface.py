@@ -23,7 +23,7 @@ from __future__ import annotations
 import datetime as dt
 import hashlib
 import posixpath
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol, Self, TypeAlias
@@ -469,8 +469,8 @@ class Runtime(Protocol):
 
     async def remove_image(self, reference: str) -> None: ...
 
-    async def discard_unfinished_pulls(self) -> bool:
-        """Delete what failed and cancelled pulls have kept for resuming. Return whether there were any."""
+    async def discard_unfinished_pulls(self, needed: Collection[str] = ()) -> bool:
+        """Delete the data of failed and cancelled pulls, except for `needed` images. Return whether there were any."""
         ...
 
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:

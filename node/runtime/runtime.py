@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import shutil
 import ssl
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -172,9 +172,9 @@ class ContainerdRuntime:
         with explained("RemoveImageError", f"remove image {reference}"):
             await self._images.remove(reference)
 
-    async def discard_unfinished_pulls(self) -> bool:
+    async def discard_unfinished_pulls(self, needed: Collection[str] = ()) -> bool:
         with explained("RemoveImageError", "discard unfinished pulls"):
-            return await self._images.discard_unfinished()
+            return await self._images.discard_unfinished(needed)
 
     # --- sandboxes ------------------------------------------------------------------------------------------------
 

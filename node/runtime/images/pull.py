@@ -15,7 +15,7 @@ import asyncio
 import json
 import logging
 import ssl
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum
 from typing import Any, NamedTuple
@@ -258,8 +258,8 @@ class Images:
         call = self._client.images.Delete(request, metadata=self._client.metadata, timeout=60)
         await ignoring(call, grpc.StatusCode.NOT_FOUND)
 
-    async def discard_unfinished(self) -> bool:
-        return await self._unpacker.discard_unfinished()
+    async def discard_unfinished(self, needed: Collection[str] = ()) -> bool:
+        return await self._unpacker.discard_unfinished(needed)
 
     # --- pulling --------------------------------------------------------------------------------------------------
 

@@ -77,6 +77,10 @@ def chain_ids(diff_ids: Sequence[str]) -> list[str]:
     return chain
 
 
+def _lease_of(name: str) -> str:
+    return f"{LEASE_PREFIX}{hashlib.sha256(name.encode()).hexdigest()[:32]}"
+
+
 class Unpacker:
     """Stores images. Pulls that need the same blob download it once."""
 
@@ -99,7 +103,7 @@ class Unpacker:
         Raises:
             RegistryError, AioRpcError.
         """
-        lease = f"{LEASE_PREFIX}{hashlib.sha256(name.encode()).hexdigest()[:32]}"
+        lease = _lease_of(name)
         leases, metadata = self._client.leases, self._client.metadata
         async with self._lock(lease):
             expiry = {"containerd.io/gc.expire": rfc3339(self._clock.now() + LEASE_LIFE)}
@@ -119,11 +123,13 @@ class Unpacker:
                     release = leases.Delete(leases_pb2.DeleteRequest(id=lease), metadata=metadata, timeout=10)
                     await asyncio.shield(ignoring(release, *grpc.StatusCode))
 
-    async def discard_unfinished(self) -> bool:
-        """Delete the data of failed and cancelled pulls. Return whether there were any. Raises AioRpcError."""
+    async def discard_unfinished(self, needed: Collection[str]) -> bool:
+        """See Runtime.discard_unfinished_pulls. Raises AioRpcError."""
         leases, metadata, discarded = self._client.leases, self._client.metadata, False
+        kept = set(map(_lease_of, needed))
         for lease in (await leases.List(leases_pb2.ListRequest(), metadata=metadata, timeout=10)).leases:
-            if lease.id.startswith(LEASE_PREFIX) and not self._lock(lease.id).locked():
+            if lease.id.startswith(LEASE_PREFIX) and lease.id not in kept and not self._lock(lease.id).locked():
+                log.info("discarding the data of an unfinished pull, to free disk space")
                 async with self._lock(lease.id):
                     request = leases_pb2.DeleteRequest(id=lease.id, sync=True)
                     await ignoring(leases.Delete(request, metadata=metadata, timeout=60), grpc.StatusCode.NOT_FOUND)

@@ -143,6 +143,7 @@ async def test_the_data_of_a_failed_pull_can_be_discarded(bench, mock):
     mock.habit = lambda exchange: "Range" in exchange.headers and exchange.reply(503)
     with pytest.raises(RuntimeFailure, match="HTTP 503"):
         await bench.runtime.pull(name)
+    await bench.runtime.discard_unfinished_pulls([name])
     assert [await bench.runtime.discard_unfinished_pulls() for _ in range(2)] == [True, False]
     mock.requests.clear()
     mock.cut_after, mock.habit = None, lambda _exchange: False

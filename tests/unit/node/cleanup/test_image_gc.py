@@ -85,3 +85,13 @@ async def test_nothing_goes_before_all_pods_of_the_node_are_known() -> None:
     node.clock.advance(MIN_AGE_S)
     node.other, node.assignments.synced = 95, False
     assert await node.collected() == 1
+
+
+async def test_an_unfinished_pull_that_a_pod_needs_is_discarded_only_to_avoid_an_eviction() -> None:
+    node, needed = Node(), "registry.test/needed:1"
+    pod = {"metadata": {"name": "a", "namespace": "b"}, "spec": {"containers": [{"name": "c", "image": needed}]}}
+    node.assignments.pods["b/a"] = Pod.from_dict(pod)
+    node.runtime.unfinished_pulls, node.other = {needed, "registry.test/abandoned:1"}, 90
+    await node.collector.collect()
+    assert node.runtime.unfinished_pulls == {needed}
+    assert await node.collector.remove_unused()
