@@ -430,7 +430,10 @@ class History(RuleBasedStateMachine):
     def start_project(self, project: str) -> None:
         model = self.model
         expected = model.seen.claims.get(self.projects.get(project, ""), EMPTY)
-        if expected == WAITING or any(local.MOVING_TO in str(copy.volume.document) for copy in model.seen.copies):
+        candidates = [contents for key, contents in model.seen.claims.items() if key.endswith(("data", "pages"))]
+        if WAITING in (expected, *candidates) or any(
+            local.MOVING_TO in str(copy.volume.document) for copy in model.seen.copies
+        ):
             return  # `up` would wait for its timeout
         unlabelled = self.client.list(CLAIMS, self.namespace, labels=f"!{PROJECT}")
         is_unlabelled = any(claim["metadata"]["name"].endswith(("data", "pages")) for claim in unlabelled)
