@@ -541,8 +541,10 @@ async def _run(config: MemberConfig) -> int:
     trimming = asyncio.create_task(memory.trim_after_bursts(collect=member.release_memory))
     moved = asyncio.create_task(location.wait_for_change(lambda: bool(member.leadership.leader)))
     moved.add_done_callback(lambda _: stop.set())
+    watching = [asyncio.create_task(steady.watch()) for steady in (clock, credentials_clock)]
     await stop.wait()
-    trimming.cancel()
+    for task in (trimming, *watching):
+        task.cancel()
     log.info("stopping")
     await member.stop()
     return moved.result() if moved.done() else 0

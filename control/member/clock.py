@@ -15,6 +15,7 @@ Not detected: a clock that was wrong already when the process started. `steersma
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 import logging
 from typing import Final, Protocol
@@ -27,6 +28,7 @@ from steersman.clock import Clock
 log = logging.getLogger("control.clock")
 
 DRIFT: Final = 0.001  # in seconds per second: twice the fastest rate at which kernels slew a clock
+WATCH_INTERVAL_S: Final = 1.0
 CHECK_INTERVAL_S: Final = 0.05  # between reads of the system clock; hundreds of writes share one read
 ACCEPT_JUMP_AFTER_S: Final = 300.0  # long enough to correct a mistake
 CREDENTIALS_JUMP_AFTER_S: Final = 15.0  # new connections may fail for this long after a clock is corrected
@@ -67,6 +69,12 @@ class SteadyClock:
         if uptime - self._checked_at >= CHECK_INTERVAL_S or self._pending_jump is not None:
             self._check_for_jump()
         return dt.datetime.fromtimestamp(self._offset + uptime, dt.UTC)
+
+    async def watch(self) -> None:
+        """Notice jumps while nothing reads the time, until cancelled. An idle follower would otherwise accept them late."""
+        while True:
+            self._check_for_jump()
+            await asyncio.sleep(WATCH_INTERVAL_S)
 
     def _check_for_jump(self) -> None:
         """Detect a jump of the machine's clock, and decide whether to accept the new time."""
