@@ -13,7 +13,9 @@ CHECK: Final = "certificates"
 # earliest.
 NOTICE: Final = dt.timedelta(days=30)
 CA_NOTICE: Final = dt.timedelta(days=180)
-SET_CLOCK: Final = "set the clock of this machine or of the control hosts, whichever is wrong"
+SET_CLOCK: Final = (
+    "set the clock of this machine or of the control hosts, whichever is wrong (`sudo timedatectl set-ntp true`)"
+)
 
 
 class Certificate(NamedTuple):

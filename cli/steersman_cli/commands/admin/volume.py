@@ -117,7 +117,8 @@ def list_(session: Session, node: str, output: str) -> None:
     rows = [[entry.to_dict().get(column) or "-" for column in columns] for entry in volumes]
     print_rows([[column.upper() for column in columns], *rows])
     hints = {
-        TRASHED: "Trashed: bring the data back with `steer volume restore NAME`, or erase it with `steer volume delete NAME`.",
+        TRASHED: "Trashed: bring the data back with `steer volume restore NAME`, or erase it with `steer volume delete NAME`. "
+        "Time during which the cluster is off or suspended delays the expiry.",
         ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
         MISSING: "Missing: bring back the disk or node, run `steer backup restore --claim CLAIM`, "
         "or start empty with `steer volume accept-loss NAME`.",
