@@ -160,9 +160,8 @@ class ServiceAccountTokens:
     def _cached(self, token: str, issued: float, requested_life_s: float) -> _CachedToken:
         claims, age_s = _claims(token), max(0.0, self.clock.now().timestamp() - issued)
         due = self.clock.monotonic() - age_s + min(requested_life_s * REFRESH_SHARE, REFRESH_AT_LATEST_S)
-        stale = issued + max(requested_life_s, claims.exp - claims.iat) * REFRESH_SHARE
-        # Just after a jump back, the leader still issues tokens with its old time.
-        return _CachedToken(token, due, max(issued, claims.iat), stale)
+        dated = claims.iat or issued  # just after a jump, the leader still issues tokens with its old time
+        return _CachedToken(token, due, dated, dated + max(requested_life_s, claims.exp - claims.iat) * REFRESH_SHARE)
 
     def _due_in(self, cached: _CachedToken) -> float:
         now = self.clock.now().timestamp()

@@ -147,3 +147,16 @@ async def test_a_token_is_replaced_once_after_a_suspend_or_a_jump(node, pod, lea
     assert times(shown(node).read_text())[0] == pytest.approx(clock.now().timestamp(), abs=CHECK_S)
     await node.time.advance(60)
     assert len(leader.requests) == 2
+
+
+@pytest.mark.parametrize("ahead_s", [3 * 86400, -3 * 86400])
+async def test_a_token_from_a_leader_that_has_not_accepted_a_jump_yet_is_replaced(node, pod, leader, ahead_s):
+    clock = HostClock(node.time.clock)
+    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock)
+    await node.start(pod(volumes=VOLUMES, containers=[USER]))
+    await node.running()
+    clock.ahead_s = ahead_s
+    await node.time.advance(CHECK_S)
+    leader.clock = clock
+    await node.time.advance(15)
+    assert times(shown(node).read_text())[0] == pytest.approx(clock.now().timestamp(), abs=15)
