@@ -26,6 +26,9 @@ async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(wor
 
     async def followers_serve() -> bool:  # the leader may change while the members start
         leader = await world.led(*NAMES)
+        async with world.client(leader) as client:  # agents are redirected only to announced addresses
+            if not all(member.grpc_address for member in (await client.cluster_status()).members):
+                return False
         return all(f"member {name} serves node" in world.member(leader).text() for name in NAMES if name != leader)
 
     for name in NAMES:
