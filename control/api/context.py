@@ -76,6 +76,7 @@ class ApiContext:
     virtuals: dict[str, Virtual] = field(default_factory=dict)  # by `Resource.prefix`; see `virtual`
     # By `Resource.qualified`, subresource.
     actions: dict[tuple[str, str], SubresourceAction] = field(default_factory=dict)
+    credentials_clock: Clock | None = None  # accepts a jump sooner than `clock` does
 
     @cached_property
     def authorizer(self) -> Authorizer:

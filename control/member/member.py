@@ -172,6 +172,7 @@ class Member:
             admission=admission_config,
             network=network,
             root_ca=self._authority.certificate_pem.decode(),
+            credentials_clock=credentials_clock,
         )
         self._auditor = startup.auditor(config, clock, entropy)
         self._calls = CallLog(self._auditor, self.context.registry, entropy) if self._auditor is not None else None

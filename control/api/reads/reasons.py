@@ -241,6 +241,7 @@ class ReasonReader:
         view = View(LoopSource(state, loop), context.registry, now, measure if present else None, Inspector(link))
         if present:
             view.read_log = self._log_reader(caller)
+            view.tls_time = (context.credentials_clock or context.clock).now()
         return view
 
     async def _claim_usage(self, namespace: str, name: str, caller: Caller) -> dict[str, Any] | None:

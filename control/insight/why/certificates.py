@@ -53,7 +53,7 @@ def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
     """Explain an automatic certificate whose renewal is overdue."""
     secret = view.get(Secret, namespace, name)
     certificate = None if is_foreign(secret) else certificate_in(secret)
-    if certificate is not None and certificate.at(URGENT_AT) < view.now:
+    if certificate is not None and certificate.at(URGENT_AT) < view.tls_time:
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has a certificate that is valid only until {rfc3339(certificate.not_after)}",
@@ -84,9 +84,9 @@ def presented(view: View, certificate: Certificate, host: str, namespace: str) -
         remedy = Advice("create it", command, secret_namespace) if visible else ""
     elif not certificate.usable or certificate.not_before is None or certificate.not_after is None:
         cause, remedy = f"{secret} has no certificate with a matching key (RSA of 2048 bits or more, or ECDSA)", renew
-    elif certificate.not_after < view.now:
+    elif certificate.not_after < view.tls_time:
         cause, remedy = f"{subject} expired on {rfc3339(certificate.not_after)}", renew
-    elif certificate.not_before > view.now:
+    elif certificate.not_before > view.tls_time:
         cause, remedy = f"{subject} is not valid before {rfc3339(certificate.not_before)}", renew
     elif not certificate.names:
         cause, remedy = f"{subject} has no subject alternative names, and clients ignore its common name", renew

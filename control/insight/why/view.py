@@ -49,6 +49,7 @@ class View:
         nodes: Inspector | None = None,
     ) -> None:
         self.now = now
+        self.tls_time = now  # judges certificates; differs from `now` for some minutes after a clock jump
         self.nodes = nodes or Inspector()
         self.read_log: ReadLog = lambda _namespace, _log: None  # None: the log is not available to the caller
         self._measure = measure

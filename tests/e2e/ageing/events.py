@@ -16,7 +16,7 @@ from tests.e2e.raised import STEER, Lab, eventually
 
 HOUR, DAY = 3600, 86400
 MAX_AGE_S = 5 * 365 * DAY  # no long suspends after this age, because an administrator must replace the CA in time
-FREEZE_S = 1.2  # processes read their fake clocks' files once a second
+FREEZE_S = 2.1  # libfaketime caches a clock's file for up to two seconds
 FAULT_S = 4.0  # how long a clock stays wrong
 POOL = [str(SEGMENT[number]) for number in range(11, 160)]
 KINDS = ("suspend", "renewal", "clock_jump", "clock_step", "reboot", "new_address", "swap", "new_interface", "churn")
@@ -66,14 +66,13 @@ class Events:
         return f"{_names(victims)} by {error_s:+} s{' from boot' * boots}{' until the next boot' * boots_again}"
 
     def clock_step(self) -> str:
-        """All clocks change for good. A suspend skips the minutes during which members distrust the new time."""
+        """All clocks change for good."""
         step_s = self.draw.choice((-1, 1)) * self.draw.choice((HOUR, 3 * DAY))
         if self.age_s + step_s < 0:  # `steer doctor` rightly reports a time before the installation
             step_s = -step_s
         self.age_s += step_s
         self._set_clocks(self.topology.hosts)
         time.sleep(FAULT_S)
-        self._suspend(360)
         return f"by {step_s:+} s"
 
     def reboot(self) -> str:
