@@ -125,7 +125,8 @@ def prune(
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
     A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
-    Each cluster's newest complete backup is read first, unless its ID is `verified`.
+    Each cluster's newest complete backup is read first, unless its ID is `verified`. So is its newest partial backup,
+    if a partial one expires.
     """
     restic_snapshots, backups = catalog.inventory(restic)
     backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
@@ -152,7 +153,9 @@ def prune(
         return sorted(doomed)
     if doomed:
         losing = (intact for intact in clusters.values() if any(backup.id in doomed for backup in intact))
-        newest = {(b.cluster, b.cluster_uid): b for intact in losing for b in intact if b.status == COMPLETE}
+        statuses = {COMPLETE, *(backup.status for backup in backups if backup.id in doomed)}
+        kept = (b for intact in losing for b in intact if b.id not in doomed and b.status in statuses)
+        newest = {(b.cluster, b.cluster_uid, b.status): b for b in kept}
         _check_before_deleting(
             restic, [catalog.open_listed(restic, b, restic_snapshots) for b in newest.values() if b.id != verified]
         )

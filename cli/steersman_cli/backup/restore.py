@@ -382,7 +382,7 @@ class Restorer:
                 f". It stays Pending until the volume {awaited} is available. To start with an empty volume, recreate the "
                 "claim without volumeName"
             )
-            if not is_opted_out(original):
+            if not is_opted_out(original) or self._sources.is_foreign(awaited):  # such data should still exist
                 raise UnsavedError(problem)
             self._progress.warn(problem)
         elif created and not was_empty:

@@ -46,8 +46,7 @@ class Sources:
         if saved := manifest.volume(volume):
             return self._volumes, saved
         failure = next((entry for entry in manifest.failed if entry.what == what), None)
-        foreign = (each for each in of_kind(self._backup.objects, "PersistentVolume") if not is_provisioned(each))
-        if failure is None or any(document["metadata"]["name"] == volume for document in foreign):
+        if failure is None or self.is_foreign(volume):
             return None
         candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
         older = await asyncio.to_thread(next, candidates, None)
@@ -60,6 +59,11 @@ class Sources:
             raise UnsavedError(f"{problem}. An older backup has it: {command}")
         self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
         return replace(self._volumes, backup=older), saved
+
+    def is_foreign(self, volume: str) -> bool:
+        """Whether a volume is one that no backup can read, because the cluster did not provision it."""
+        documents = of_kind(self._backup.objects, "PersistentVolume")
+        return any(each["metadata"]["name"] == volume and not is_provisioned(each) for each in documents)
 
     async def of_claim(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
         volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)
