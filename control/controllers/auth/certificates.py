@@ -27,7 +27,7 @@ from control.ca.certificates import CertificateError, RequestedSubject, requeste
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.identity import NODE_PREFIX, NODES
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
-from steersman._wallclock import elapsed_s
+from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339
 from steersman.types import KubeObject
 from steersman.types import View as PartView
@@ -146,6 +146,8 @@ def _remaining_s(request: CertificateSigningRequest, now: dt.datetime) -> float:
     decided = [c for c in request.status.conditions if c.type in (APPROVED, DENIED, FAILED)]
     since = max((c.last_update_time or "" for c in decided), default="") or request.metadata.creation_timestamp
     ttl_s = DECIDED_S if decided else PENDING_S
+    if is_future(since, now):  # the approver's clock may be the wrong one
+        since, ttl_s = request.metadata.creation_timestamp, PENDING_S + DECIDED_S
     return ttl_s - elapsed_s(since, now) if since else ttl_s
 
 

@@ -22,11 +22,12 @@ from control.controllers.auth.certificates import (
     CertificateSigningRequest,
     Options,
     View,
+    _remaining_s,
     problem_of,
     reconcile,
 )
 from steersman._reconciliation.intents import Delete, Patch, UpdateStatus
-from steersman.clock import ManualClock, rfc3339
+from steersman.clock import ManualClock, parse_time, rfc3339
 
 NODE = RequestedSubject(("system:node:n",), ("system:nodes",))
 SIGNING = ("digital signature", "key encipherment")
@@ -179,3 +180,11 @@ async def test_a_nodes_request_is_approved_for_who_may_ask(
     assert view is not None
     assert bool(view.allowed) is approved
     assert client.reviews == reviews
+
+
+@pytest.mark.parametrize(("created", "is_kept"), [("2026-01-01T00:00:00Z", True), ("2030-01-01T00:00:00Z", False)])
+def test_an_approval_in_the_future_expires_by_the_requests_creation(created: str, is_kept: bool) -> None:
+    approval = {"type": "Approved", "status": "True", "lastUpdateTime": "2030-01-01T00:00:00Z"}
+    document = {"metadata": {"creationTimestamp": created}, "status": {"conditions": [approval]}}
+    remaining_s = _remaining_s(CertificateSigningRequest.from_dict(document), parse_time("2026-01-01T02:00:00Z"))
+    assert (remaining_s > 0) == is_kept
