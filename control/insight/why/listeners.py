@@ -23,7 +23,7 @@ MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod
 DNS_PORT: Final = 53
 _BIND_ERROR: Final = re.compile(r"[Aa]ddress (?:already )?in use")
-_BOUND_PORT: Final = re.compile(r"(?:port |[:#]|', )(\d{1,5})(?:: |\)| failed|$)")
+_BOUND_PORT: Final = re.compile(r"(?:port |', |(?:[ :*\]]|\.\d{1,3}|localhost)[:#])(\d{1,5})\b")  # not a time of day
 PROTOCOLS: Final = ("TCP", "UDP")  # nodes list the sockets of these protocols only
 
 

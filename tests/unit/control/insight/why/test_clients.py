@@ -138,6 +138,8 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
         ([], "listen tcp *:53: bind: address already in use", True),
         ([{"containerPort": 53}], "listen tcp localhost:8080: bind: address already in use", False),
         ([{"containerPort": 53}], "error: bind on address ('0.0.0.0', 8080): address already in use", False),
+        ([], "cannot bind to '0.0.0.0:53': Address already in use", True),
+        ([], "12:00:53 main.go:53: listen tcp :80: address already in use", False),
         ([{"containerPort": 53}], "fatal: database is in use", False),
     ],
 )
