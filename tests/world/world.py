@@ -171,6 +171,7 @@ class World:
     def publish(self, host: str, files: Path) -> None:
         """Serve a directory as the web site of one of the world's names."""
         (self.directory / "sites").mkdir(exist_ok=True)
+        (self.directory / "sites" / host).unlink(missing_ok=True)
         (self.directory / "sites" / host).symlink_to(files.resolve())
 
     def _write_certificates(self) -> None:

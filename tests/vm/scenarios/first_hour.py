@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
+from pathlib import Path
 
-from tests.vm.first_hour.guest import Guest, wait_for
-from tests.vm.first_hour.image import USER
+from tests.vm import reference
+from tests.vm.guest import CLONE, USER, Guest, wait_for
 from tests.world import NGINX_PAGE, names
-from tests.world.world import ROOT
 
-STEER = f"/home/{USER}/steersman/.venv/bin/steer"
+MACHINE = reference.MACHINE
+STEER = f"{CLONE}/.venv/bin/steer"
 LAB_SIZE = "--control 1 --nodes 1"
 NODE_CGROUP = "/sys/fs/cgroup/steersman/lab/node-1"
 NOTE = "written before the reboot"
@@ -19,24 +19,13 @@ LIST_PACKAGES = "dpkg-query --show --showformat '${db:Status-Abbrev}${Package} $
 DOCKER_PORT = 8088
 
 
-def boot(guest: Guest) -> None:
-    """A fresh guest has cgroup v2, systemd-resolved, an active ufw, and a container in Docker."""
-    guest.create()
-    guest.switch_on()
-    guest.run("sudo tee /etc/ssl/certs/ca-certificates.crt >/dev/null", stdin=guest.world.ca_file.read_bytes())
+def laptop(guest: Guest) -> None:
+    """The guest has cgroup v2, systemd-resolved, an active ufw, and a container in Docker."""
     guest.run("sudo ufw allow 22/tcp && sudo ufw --force enable")
     guest.run(f"sudo docker run --quiet --detach --restart always --name shop --publish {DOCKER_PORT}:80 nginx")
     guest.run("test -e /sys/fs/cgroup/cgroup.controllers; grep -x 'nameserver 127.0.0.53' /etc/resolv.conf")
     guest.run(f"{LIST_PACKAGES} >packages-before")
     guest.world.forget_requests()
-
-
-def checkout(guest: Guest) -> None:
-    """The user has a copy of this working tree, without build results."""
-    files = "git ls-files -z --cached --others --exclude-standard -- . ':!tests' ':!bench'"
-    pack = f"{files} | tar --create --null --ignore-failed-read --files-from -"
-    archive = subprocess.run(["sh", "-c", pack], cwd=ROOT, capture_output=True, check=True).stdout
-    guest.run("mkdir -p steersman && tar --extract --directory steersman", stdin=archive)
 
 
 def quickstart(guest: Guest) -> None:
@@ -62,7 +51,7 @@ def internet(guest: Guest) -> None:
 
 def volume(guest: Guest) -> None:
     """A pod writes to a persistent volume."""
-    guest.run(f"{STEER} apply -f -", stdin=(ROOT / "tests/vm/first_hour/workloads.yaml").read_bytes())
+    guest.run(f"{STEER} apply -f -", stdin=Path(__file__).with_suffix(".yaml").read_bytes())
     guest.run(f"{STEER} rollout status deploy/notes --timeout 15m")
     guest.run(f"{STEER} exec deploy/notes -- sh -c 'echo {NOTE} >/notes/today'")
 
@@ -114,11 +103,7 @@ def doctor(guest: Guest) -> None:
 
 def reboot(guest: Guest) -> None:
     """With the lab running, the guest shuts down without having to wait for a process, and boots again."""
-    guest.run("sudo systemd-run --on-active=1 --timer-property=AccuracySec=1s systemctl reboot")
-    wait_for(lambda: not guest.pid(), f"the guest shuts down; see {guest.console}")
-    shutdown = guest.console.read_text(errors="replace")
-    guest.console.rename(guest.directory / "console-before-reboot.log")
-    guest.switch_on()
+    shutdown = guest.reboot()
     assert "reboot: Restarting system" in shutdown, shutdown[-3000:]
     assert not re.findall(
         r".*(?:Waiting for process|Sending SIGKILL to PID|Failed to unmount|Failed unmounting).*", shutdown
@@ -155,4 +140,4 @@ def _open_nginx(guest: Guest) -> None:
     assert wait_for(lambda: guest.run(fetch, check=False), f"nginx answers at {address}") == NGINX_PAGE.strip()
 
 
-STEPS = (boot, checkout, quickstart, nginx, internet, volume, logout, limits, faults, doctor, reboot, resume, unharmed)
+STEPS = (laptop, quickstart, nginx, internet, volume, logout, limits, faults, doctor, reboot, resume, unharmed)

@@ -1,0 +1,75 @@
+"""The command line of `scripts/check-host`. A scenario is a module with a `MACHINE` and the `STEPS` to run on it."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+import traceback
+from importlib import import_module
+from pathlib import Path
+
+import click
+
+from tests.vm.guest import CLONE, Guest, working_tree
+
+SCENARIOS = sorted(path.stem for path in Path(__file__).with_name("scenarios").glob("*.py"))
+
+
+@click.command()
+@click.argument("scenario", default="installed", type=click.Choice(SCENARIOS))
+@click.argument("selected", nargs=-1, metavar="[STEP]...")
+@click.option("--keep", is_flag=True, help="Leave the guest running, so that steps can be repeated on it.")
+@click.option("--shell", is_flag=True, help="Only open the user's shell on a guest that was kept.")
+@click.option("--monitor", metavar="COMMAND", help="Only send QEMU a command: stop, cont, savevm NAME, loadvm NAME.")
+@click.option("--down", is_flag=True, help="Only remove a guest that was kept.")
+def main(scenario: str, selected: tuple[str, ...], keep: bool, shell: bool, monitor: str | None, down: bool) -> None:
+    """Run all steps of a scenario in a new guest, or the named steps on a guest that was kept."""
+    guest = Guest()
+    if down:
+        guest.destroy()
+        return
+    if (shell or monitor or (selected and "boot" not in selected)) and not guest.pid():
+        raise click.UsageError(f"no guest is running: start one with `scripts/check-host {scenario} boot`")
+    if shell:
+        command = guest.ssh()
+        os.execvp(command[0], command)
+    if monitor:
+        print(guest.monitor(monitor))
+        return
+    module = import_module(f"tests.vm.scenarios.{scenario}")
+
+    def boot(guest: Guest) -> None:
+        """A fresh guest boots."""
+        guest.create(module.MACHINE)
+
+    def checkout(guest: Guest) -> None:
+        """The user's clone has the latest changes of this working tree."""
+        guest.run(f"tar --extract --directory {CLONE}", stdin=working_tree())
+
+    steps = {step.__name__: step for step in (boot, *([checkout] if selected else []), *module.STEPS)}
+    if unknown := set(selected) - set(steps):
+        raise click.UsageError(f"{scenario} has no step {min(unknown)}: choose from {', '.join(steps)}")
+    verdicts = dict.fromkeys(selected or steps, "not run")
+    started = time.monotonic()
+    try:
+        for step in (steps[name] for name in verdicts):
+            print(f"\n==> {step.__name__}: {step.__doc__}", flush=True)
+            step_started = time.monotonic()
+            try:
+                step(guest)
+            except Exception:
+                traceback.print_exc()
+                verdicts[step.__name__] = f"FAILED after {time.monotonic() - step_started:.0f} s"
+                break
+            verdicts[step.__name__] = f"passed in {time.monotonic() - step_started:.0f} s"
+    finally:
+        if not keep and not selected:
+            guest.destroy()
+    print(f"\n==> Results after {time.monotonic() - started:.0f} s")
+    for name, verdict in verdicts.items():
+        print(f"{name:20}{verdict}")
+    sys.exit(not all(verdict.startswith("passed") for verdict in verdicts.values()))
+
+
+main(prog_name="scripts/check-host")

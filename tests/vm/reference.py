@@ -1,0 +1,37 @@
+"""The reference host: Debian 13 with systemd, cgroup v2, AppArmor, needrestart, Docker and ufw."""
+
+from tests.vm.guest import Machine
+
+# Docker's own containerd package, which is not on Debian's mirror, made of Debian's programs.
+CONTAINERD_IO = """\
+Package: containerd.io
+Version: 1.7
+Architecture: amd64
+Maintainer: Steersman's tests
+Description: containerd and runc in one package
+Provides: containerd (= 1.7), runc (= 1.1)
+Conflicts: containerd, runc
+Replaces: containerd, runc
+"""
+REPACKAGE_CONTAINERD = """
+dpkg --listfiles containerd runc | grep -E '^/usr/(s?bin|lib/systemd/system)/' | xargs cp -a --parents -t /containerd.io
+dpkg-deb --build -Znone /containerd.io /tmp/containerd.io.deb; rm -r /containerd.io
+dpkg --install /tmp/containerd.io.deb
+systemctl unmask containerd; systemctl enable containerd
+"""
+MACHINE = Machine(
+    "trixie",
+    packages=("docker.io", "docker-cli", "needrestart", "python3-venv", "ufw"),
+    files={
+        "containerd.io/DEBIAN/control": CONTAINERD_IO,
+        # The strictest setting: a logout ends every process that is left in the session.
+        "etc/systemd/logind.conf.d/logout.conf": "[Login]\nKillUserProcesses=yes\n",
+    },
+    script=REPACKAGE_CONTAINERD,
+    # What scripts/setup and the installer may ask for. Debian's containerd and runc would replace containerd.io.
+    offered=(
+        *("busybox-static", "catatonit", "conntrack", "containerd", "crun", "iproute2", "isal", "nftables", "pigz"),
+        *("restic", "runc", "slirp4netns"),
+    ),
+    prepare="as_user scripts/setup --base",
+)
