@@ -68,7 +68,8 @@ class Answer(View, frozen=True):
         command: the command for `fix`, if there is one.
         answer: all of these in one sentence.
         remedy: `fix` and `command` together.
-        severity: "critical", "warning" (it runs, but badly), "info" (something is in progress), or empty.
+        severity: "critical", "warning" (it runs, but badly), "info" (in progress or, with the state "fine", a note), or
+            empty.
         patch: the fix as a change to an object, if it can be applied automatically.
         managed_by: the release, project or controller in which the change belongs. There is no `patch` then.
         problems: in the list of all problems, an answer for each. The most serious comes first.
@@ -77,7 +78,9 @@ class Answer(View, frozen=True):
         hidden: the relevant kinds that the caller may not read.
         log: the container log that shows the cause.
         revision, time: the point in the cluster's history that the answer describes.
-        undecided: the evidence is inconclusive, so `cause` is only a symptom. The findings say what was ruled out.
+        undecided: the evidence is inconclusive, so the cause is not known. `cause` then has the symptom and the best
+            evidence. Otherwise `cause` was checked.
+        notes: in the list of all problems, the chosen states and unusual settings that do no observed harm.
     """
 
     object: ObjectReference
@@ -99,3 +102,4 @@ class Answer(View, frozen=True):
     patch: Patch | None = None
     managed_by: str = ""
     problems: tuple[Answer, ...] = ()
+    notes: tuple[Answer, ...] = ()
