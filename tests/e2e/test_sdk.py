@@ -21,7 +21,6 @@ OUTPUTS = (
     "^$",
     "^$",
     "^$",
-    "^$",
     "^listening\n",
     "^apple\npear\n",
     "apiVersion: apps/v1",
@@ -79,7 +78,7 @@ def test_the_examples_run(lab, tmp_path):
         for example, pattern in zip(EXAMPLES, OUTPUTS, strict=True):
             run_example(example, pattern, lab.environment, tmp_path)
         web = lab.client.get(models.Deployment, "web")
-        assert web.spec.revision_history_limit == 4
+        assert web.spec.revision_history_limit == 3
         assert web.spec.template.spec.containers[0].command
         assert (tmp_path / "copy.yaml").read_text() == MANIFEST
     finally:
