@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import click
 
-from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.units import duration_option
 from steersman_common.ipfamilies import DNS_OFFSET
 
 Decorated = TypeVar("Decorated", bound=Callable[..., Any])
@@ -74,9 +74,7 @@ HOST_OPTIONS: Final = (
     ServerOption("--provider-id", "ID", "ID of this machine at its cloud provider.", agent=True),
 )
 
-timeout_option = click.option(
-    "--timeout", type=DURATION, default="5m", show_default=True, help="How long to wait for each server to be ready."
-)
+timeout_option = duration_option("--timeout", default="5m", text="How long to wait for each server to be ready.")
 
 
 def host_options(*server_options: ServerOption) -> Callable[[Decorated], Decorated]:

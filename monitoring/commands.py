@@ -13,9 +13,9 @@ from monitoring.installation import Status
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE, Settings
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 
 
 @click.group()
@@ -62,7 +62,7 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
 )
 @click.option("--grafana-image", default=GRAFANA_IMAGE, show_default=True, help="Grafana's image.")
 @click.option("--prometheus-image", default=PROMETHEUS_IMAGE, show_default=True, help="Image of Prometheus 3.")
-@click.option("--timeout", type=DURATION, default=300, show_default=True, help="How long to wait for the pods.")
+@duration_option("--timeout", default=300, text="How long to wait for the pods.")
 @format_option
 @click.pass_obj
 def install(session: Session, /, timeout: float, output: str, **settings: Any) -> None:
@@ -104,10 +104,6 @@ def status(session: Session, output: str) -> None:
 def _report(current: Status | None, output: str) -> None:
     if current is None:
         raise click.ClickException("Grafana is not installed in this cluster. Run `steer monitoring install`.")
-    if output == "json":
-        print_json(current.document())
-    else:
-        for line in current.lines():
-            print_line(line)
+    print_outcome(output, current.document(), *current.lines())
     if not all(part.ready for part in current.parts):
         raise click.exceptions.Exit(1)

@@ -9,14 +9,15 @@ from __future__ import annotations
 import io
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import click
 
 from steersman_cli.framework.arguments import reorder_arguments
-from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.groups import ExtensibleGroup
 from steersman_cli.framework.session import Session, default_kubeconfig
+from steersman_cli.framework.units import duration_option
 
 # command -> its module
 COMMANDS = {
@@ -144,12 +145,7 @@ class _Steer(ExtensibleGroup):
 )
 @click.option("--as-group", "groups", multiple=True, metavar="GROUP", help="Group to impersonate. Can be repeated.")
 @click.option("--as-uid", "uid", default="", metavar="UID", help="UID to impersonate.")
-@click.option(
-    "--request-timeout",
-    default="30",
-    show_default=True,
-    help="How long to wait for a single request, such as 5, 30s or 2m.",
-)
+@duration_option("--request-timeout", default="30", text="How long to wait for a single request, such as 5, 30s or 2m.")
 @click.pass_context
 def steer(
     ctx: click.Context,
@@ -158,7 +154,7 @@ def steer(
     config: Path | None,
     kubeconfig: Path | None,
     context: str,
-    request_timeout: str,
+    request_timeout: float,
     user: str,
     groups: tuple[str, ...],
     uid: str,
@@ -173,6 +169,8 @@ def steer(
       steer get pods -n shop
       steer why pod/web-1
     """
+    if not request_timeout:
+        raise click.UsageError("--request-timeout must be a positive duration such as 5, 30s or 2m")
     if kubeconfig or context:
         if config or cluster:
             raise click.UsageError("--kubeconfig and --context cannot be combined with --config or --cluster")
@@ -182,18 +180,9 @@ def steer(
         cluster=cluster,
         namespace=namespace,
         config=config,
-        timeout=_seconds(request_timeout),
+        timeout=request_timeout,
         acting=tuple((f"impersonate-{part}", value) for part, value in acting if value),
     )
-
-
-def _seconds(text: str) -> float:
-    seconds = seconds_of(text)
-    if not seconds > 0:
-        raise click.BadParameter(
-            f"{text!r} is not a positive duration such as 5, 30s or 2m", param_hint="--request-timeout"
-        )
-    return seconds
 
 
 def main() -> None:
@@ -204,7 +193,16 @@ def main() -> None:
         for stream in (sys.stdin, sys.stdout, sys.stderr):
             if isinstance(stream, io.TextIOWrapper):  # files and pipes would get the ANSI code page
                 stream.reconfigure(encoding="utf-8", errors=stream.errors)
-    sys.exit(run(sys.argv[1:], "steer" if name.endswith(".py") else name))
+    code = 1
+    with suppress(OSError):  # the help or an error message could not be written
+        code = run(sys.argv[1:], "steer" if name.endswith(".py") else name)
+    for stream in (sys.stdout, sys.stderr):
+        try:
+            stream.flush()
+        except OSError:  # Python would try again at exit, and print the exception
+            os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
+            code = code or 1
+    sys.exit(code)
 
 
 def run(words: list[str], name: str = "steer") -> int:
@@ -221,9 +219,6 @@ def run(words: list[str], name: str = "steer") -> int:
         return 0
     except (click.exceptions.Abort, KeyboardInterrupt):
         return 130
-    except BrokenPipeError:
-        sys.stderr.close()
-        return 141
     except Exception as error:
         return _report_failure(error)
     return code if isinstance(code, int) else 0

@@ -38,6 +38,13 @@ def parse_duration(text: str, *, default_unit: str = "", signed: bool = False) -
     return sign * seconds
 
 
+def days_as_hours(text: str) -> str:
+    """Rewrite a duration such as `1d12h` in Go's syntax, which lacks days."""
+    return re.sub(
+        r"^(\d+(?:\.\d+)?)d(?:(\d+)h)?", lambda days: f"{float(days[1]) * 24 + int(days[2] or 0):.12g}h", text
+    )
+
+
 def human_duration(seconds: float) -> str:
     """Format an age as kubectl does: in at most two units, the second one only while it is significant.
 

@@ -19,7 +19,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options, server_flags, timeout_option
-from steersman_cli.framework.output import format_option, print_json
+from steersman_cli.framework.confirmation import ask, confirm, yes_option
+from steersman_cli.framework.options import dry_run_flag
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome
 from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.machine import jointokens, sshcommand
@@ -86,10 +88,7 @@ def setup_options(given: dict[str, Any]) -> Options:
 
 
 def print_result(host: Host, result: dict[str, Any], output: str, text: str) -> None:
-    if output == "json":
-        print_json(result | {"changed": bool(host.changes), "warnings": host.warnings})
-    else:
-        click.echo(text)
+    print_outcome(output, result | {"changed": bool(host.changes), "warnings": host.warnings}, text)
 
 
 @click.command()
@@ -174,7 +173,8 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
     "archive", required=False, type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True)
 )
 @click.option("--rollback", is_flag=True, help="Go back to the previous release.")
-@click.option("--check", is_flag=True, help="Only print what an upgrade to this steer's release would affect.")
+@dry_run_flag("Only print what an upgrade to this steer's release would affect.")
+@click.option("--check", is_flag=True, hidden=True, help="The former name of --dry-run.")
 @click.option("--ignore-check", multiple=True, metavar="NAME,…", help="Continue even if these checks report errors.")
 @click.option("--for-playbook", is_flag=True, hidden=True, help="Run the checks with host facts from standard input.")
 @click.option(
@@ -192,6 +192,7 @@ def upgrade(
     session: Session,
     archive: Path | None,
     rollback: bool,
+    dry_run: bool,
     check: bool,
     ignore_check: tuple[str, ...],
     for_playbook: bool,
@@ -205,20 +206,21 @@ def upgrade(
     installation that runs this command. Containers keep running. A host that does not recover is rolled back. Upgrade
     the control hosts first.
 
-    The cluster is checked first, and the upgrade does not begin if it would break an application. --check exits with 1
+    The cluster is checked first, and the upgrade does not begin if it would break an application. --dry-run exits with 1
     in that case, and also if a check is incomplete. Run it with the steer of the new release.
 
     \b
     Examples:
-      steer cluster upgrade --check --ssh 'ssh admin@{address}'
+      steer cluster upgrade --dry-run --ssh 'ssh admin@{address}'
       sudo steer cluster upgrade steersman-release.tar.gz
       sudo steer cluster upgrade --rollback
       steer cluster upgrade steersman-release.tar.gz --ssh 'ssh admin@{address}'
     """
     if archive and rollback:
         raise click.UsageError("use either ARCHIVE or --rollback")
-    if check and (archive or rollback):
-        raise click.UsageError("--check takes no ARCHIVE or --rollback: run it with the steer of the new release")
+    dry_run = dry_run or check
+    if dry_run and (archive or rollback):
+        raise click.UsageError("--dry-run takes no ARCHIVE or --rollback: run it with the steer of the new release")
     from installer.commands.upgradecheck import Checks
 
     ignored = [name for names in ignore_check for name in names.split(",") if name]
@@ -226,8 +228,8 @@ def upgrade(
     if for_playbook and rollback:
         checks.before_playbook_rollback()
     elif for_playbook:
-        checks.before_playbook(start=not check)
-    elif check:
+        checks.before_playbook(start=not dry_run)
+    elif dry_run:
         names_cluster = ssh or session.cluster or session.config
         with _reported():
             (checks if names_cluster else checks.on_control_host() or checks).show(output)
@@ -296,8 +298,8 @@ def _upgrade_all(
         if not rollback:
             checks.before_upgrade("--ignore-check")
         results = steps.over_ssh(hosts, checks.ssh, archive, timeout, timed(), checks.before_rollback, checks.ignored)
-    if output == "json":
-        print_json({"hosts": results})
+    if output in DATA_FORMATS:
+        print_data(output, {"hosts": results})
         return
     for result in results:
         click.echo(f"{result['name']} runs release {result['version']} ({result['release']}).")
@@ -306,7 +308,7 @@ def _upgrade_all(
 
 
 @click.command()
-@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation. This does not delete volumes.")
+@yes_option("Do not ask for confirmation. This does not delete volumes.")
 @click.option(
     "--delete-volumes/--keep-volumes",
     default=None,
@@ -336,21 +338,13 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
             print_result(host, nothing, output, "Steersman is not installed on this machine.")
             return
         effect = steps.effect_on_cluster(host, force=force)
-        question = f"Remove Steersman and its containers from this machine{steps.CONSEQUENCES[effect]}?"
-        if not yes and not confirm(question, "--yes"):
-            raise click.ClickException("nothing was changed")
+        confirm(f"Remove Steersman and its containers from this machine{steps.CONSEQUENCES[effect]}?", yes=yes)
         if volumes and delete_volumes is None:
             question = f"Delete the data of the volumes in {host.layout.volumes} ({', '.join(volumes)})?"
-            delete_volumes = confirm(question, "--delete-volumes or --keep-volumes")
+            delete_volumes = ask(question, "--delete-volumes or --keep-volumes")
         result = steps.uninstall(host, effect, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout)
     kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
     text = f"Steersman was removed from this machine.{kept}"
     if result["voterRemains"]:
         text += f" It has NOT left the cluster: run `steer cluster remove {result['name']}` on another control host."
     print_result(host, result, output, text)
-
-
-def confirm(question: str, flags: str) -> bool:
-    if sys.stdin is None or not sys.stdin.isatty():
-        raise click.ClickException(f"{question} There is no terminal to ask in, so nothing was changed: pass {flags}")
-    return click.confirm(question, err=True)

@@ -7,7 +7,7 @@ The installer is imported only when a command runs, because `steer cluster --hel
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ from installer.commands import cluster as cli
 from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options, timeout_option
 from steersman_cli.backup.catalog import LATEST
 from steersman_cli.commands.admin.backup import open_repository, repository_options
+from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import on_interrupt
 from steersman_common.ipfamilies import canonical
@@ -36,21 +37,13 @@ def _recovery_errors() -> Iterator[None]:
         raise click.ClickException(f"{error}. Fix that, and repeat this command") from None
 
 
-def _confirmation(yes: bool) -> Callable[[str], None]:
-    def confirm(question: str) -> None:
-        if not yes and not cli.confirm(question, "--yes"):
-            raise click.ClickException("nothing was changed")
-
-    return confirm
-
-
 @on_interrupt(cli.REPEAT)
 def recover(*, yes: bool, timeout_s: float, output: str) -> None:
     """Carry out `steer cluster recover --apply`."""
     with cli.this_host() as host, _recovery_errors():
         from installer import quorum
 
-        result = quorum.recover(host, _confirmation(yes), timeout_s)
+        result = quorum.recover(host, lambda question: confirm(question, yes=yes), timeout_s)
     lines = [f"The cluster is recovered. Its members: {', '.join(result['members'])}."]
     lines += [f"An old log is kept in {path}." for path in result["keptLogs"]]
     if former := ", ".join(result["formerMembers"]):
@@ -98,7 +91,7 @@ def reconnect(control_hosts: tuple[str, ...], address: str, timeout: float, outp
     is_flag=True,
     help="Delete the nodes that do not respond, and restore their volumes on the others. Those machines must be off.",
 )
-@click.option("-y", "--yes", is_flag=True, help="Do not ask whether the old members are switched off.")
+@yes_option("Do not ask whether the old members are switched off.")
 @host_options(*CLUSTER_OPTIONS, *HOST_OPTIONS)
 @on_interrupt(cli.REPEAT)
 def restore(
@@ -133,14 +126,14 @@ def restore(
     ):
         from installer import restore as steps
 
-        def confirm(question: str) -> None:
+        def confirm_paused(question: str) -> None:
             with progress.paused():
-                _confirmation(yes)(question)
+                confirm(question, yes=yes)
 
         host.progress = progress.begin
         options = cli.setup_options(given)
         result = steps.restore(
-            host, options, restic, backup_id, progress, confirm, delete_missing_nodes=delete_missing_nodes
+            host, options, restic, backup_id, progress, confirm_paused, delete_missing_nodes=delete_missing_nodes
         )
     lines = [f"{what} {state}" for state in ("restored", "unchanged") for what in result[state]]
     lines += [cli.join_instructions(result), ""]

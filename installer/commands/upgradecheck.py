@@ -24,7 +24,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.version import VERSION
-from steersman_cli.framework.output import print_json
+from steersman_cli.framework.output import DATA_FORMATS, print_data
 from steersman_common import versions
 from steersman_common.newdefaults import adoptable
 from steersman_common.terminal import printable
@@ -65,8 +65,8 @@ class Checks:
     def show(self, output: str) -> None:
         """Print the report. Raises ClickException if it has errors or is incomplete."""
         report = self._run(start=False)
-        if output == "json":
-            print_json(msgspec.to_builtins(report))
+        if output in DATA_FORMATS:
+            print_data(output, msgspec.to_builtins(report))
         else:
             click.echo(
                 "\n".join(map(printable, report.lines())) or "The checks found nothing that the upgrade affects."

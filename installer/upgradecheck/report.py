@@ -60,7 +60,7 @@ class Report(msgspec.Struct, rename="camel"):
             yield f"{finding.status}: {finding.check}: {finding.message}."
             yield from (f"    {name}" for name in finding.objects[:limit])
             if len(finding.objects) > limit:
-                yield f"    and {len(finding.objects) - limit} more, which `--check -o json` lists"
+                yield f"    and {len(finding.objects) - limit} more, which `--dry-run -o json` lists"
             yield f"  Fix: {finding.fix}"
         for reason, names in self.not_checked.items():
             yield f"not checked: {', '.join(names)}: {reason}"

@@ -12,7 +12,15 @@ import click
 from lab.commands.base import Command
 from lab.lifecycle.provider import run
 from lab.topology import LabError
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.confirmation import confirm, yes_option
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+)
 from steersman_cli.framework.session import Session
 from steersman_cli.machine.progress import timed
 
@@ -20,7 +28,6 @@ Document = dict[str, Any]
 
 COLUMNS = ("NAME", "PROVIDER", "VERSION", "ENDPOINT", "NUM_NODES", "STATUS", "CURRENT")
 MAX_NODES = 99
-_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not ask for confirmation.")
 
 
 class _Cluster(Command):
@@ -99,8 +106,8 @@ def list_clusters(output: str) -> None:
         return await asyncio.gather(*(clusters.described(name, provider, hosts=False) for name, provider in known))
 
     documents = run(describe_all())
-    if output == "json":
-        print_json(documents)
+    if output in DATA_FORMATS:
+        print_data(output, documents)
     elif documents:
         _print_table(documents)
     else:
@@ -142,8 +149,8 @@ def describe(name: str, output: str) -> None:
     if name not in known:
         clusters.provider_of(name)  # raises an error that lists the known clusters
     document = run(clusters.described(name, known[name], hosts=True))
-    if output == "json":
-        print_json(document)
+    if output in DATA_FORMATS:
+        print_data(output, document)
         return
     hosts = document.pop("hosts")
     for key, value in document.items():
@@ -157,8 +164,8 @@ def describe(name: str, output: str) -> None:
 @click.argument("name")
 @click.option("--num-nodes", type=int, required=True, help="Desired number of nodes.")
 @click.option("--delete-volumes", is_flag=True, help="Remove nodes even if they have volumes. Their data is lost.")
-@_quiet
-def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None:
+@yes_option(former=("-q", "--quiet"))
+def resize(name: str, num_nodes: int, delete_volumes: bool, yes: bool) -> None:
     """Change the number of nodes in a cluster.
 
     To shrink a cluster, its newest nodes are drained and removed. A node that has volumes is removed only with
@@ -172,8 +179,9 @@ def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None
 
     _check_nodes(name, num_nodes)
     clusters.provider_of(name)
-    if not quiet:
-        _confirm(f"[{name}] will be resized to {num_nodes} node{'s' * (num_nodes != 1)}.")
+    loss = ", and delete the volumes of removed nodes" if delete_volumes else ""
+    question = f"Resize [{name}] to {num_nodes} node{'s' * (num_nodes != 1)}{loss}?"
+    confirm(question, yes=yes, piped=True, default=not delete_volumes)
     clusters.resize(name, num_nodes, timed(), delete_volumes=delete_volumes)
     print_line(f"Resized [{name}].")
 
@@ -193,10 +201,7 @@ def stop(name: str, output: str) -> None:
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     clusters.provider_of(name).stop(name, timed())
-    if output == "json":
-        print_json({"name": name, "status": "STOPPED"})
-    else:
-        print_line(f"Stopped [{name}].")
+    print_outcome(output, {"name": name, "status": "STOPPED"}, f"Stopped [{name}].")
 
 
 @click.command(cls=_Cluster)
@@ -214,16 +219,16 @@ def start(name: str, output: str) -> None:
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     clusters.start(name, timed())
-    if output == "json":
-        print_json(run(clusters.described(name, clusters.provider_of(name).name, hosts=False)))
+    if output in DATA_FORMATS:
+        print_data(output, run(clusters.described(name, clusters.provider_of(name).name, hosts=False)))
     else:
         print_line(f"Started [{name}].")
 
 
 @click.command(cls=_Cluster)
 @click.argument("names", nargs=-1, required=True, metavar="NAME…")
-@_quiet
-def delete(names: tuple[str, ...], quiet: bool) -> None:
+@yes_option(former=("-q", "--quiet"))
+def delete(names: tuple[str, ...], yes: bool) -> None:
     """Delete clusters with all their data.
 
     The clusters are also removed from the configuration of steer and kubectl.
@@ -231,26 +236,14 @@ def delete(names: tuple[str, ...], quiet: bool) -> None:
     \b
     Examples:
       sudo steer cluster delete demo
-      sudo steer cluster delete demo staging --quiet
+      sudo steer cluster delete demo staging --yes
     """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     providers = {name: clusters.provider_of(name).name for name in names}
-    if not quiet:
-        lines = "\n".join(f" - [{name}] in [{provider}]" for name, provider in providers.items())
-        _confirm(f"The following clusters will be deleted.\n{lines}\n")
+    listed = ", ".join(f"[{name}] in [{provider}]" for name, provider in providers.items())
+    confirm(f"Delete {listed} with all objects, images and volumes?", yes=yes, piped=True)
     for name in providers:
         click.echo(f"Deleting cluster {name}...", err=True)
         clusters.delete(name, timed())
         print_line(f"Deleted [{name}].")
-
-
-def _confirm(message: str) -> None:
-    """Ask for confirmation. Raises LabError if the user declines or no answer can be read."""
-    click.echo(message, err=True)
-    try:
-        agreed = click.confirm("Do you want to continue", default=True, err=True)
-    except click.Abort:
-        raise LabError("aborted: confirmation is required. In scripts, pass --quiet") from None
-    if not agreed:
-        raise LabError("aborted: nothing was changed")

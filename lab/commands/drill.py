@@ -13,10 +13,10 @@ from click.core import ParameterSource
 from lab.commands.base import Command
 from lab.commands.options import which_lab
 from lab.topology import LabError
-from steersman_cli.framework.confirmation import is_confirmed
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.confirmation import confirm, yes_option
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_cli.machine import sshcommand
 from steersman_cli.machine.progress import timed
 
@@ -55,14 +55,7 @@ def _interrupt_once(_number: int, _frame: FrameType | None) -> None:
 @click.command(cls=_Drill)
 @which_lab
 @click.argument("fault", type=click.Choice(list(FAULTS)), metavar="FAULT")
-@click.option(
-    "--for",
-    "seconds",
-    type=DURATION,
-    default="30s",
-    show_default=True,
-    help="Duration of the fault, such as 30s or 5m.",
-)
+@duration_option("--for", "seconds", default="30s", text="Duration of the fault, such as 30s or 5m.")
 @click.option(
     "--ssh",
     metavar="COMMAND",
@@ -70,7 +63,7 @@ def _interrupt_once(_number: int, _frame: FrameType | None) -> None:
     help="Run the drill on the current cluster's machines, and log in to them with this command, such as 'ssh "
     "admin@{address}' or 'vagrant ssh {name} --'.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation when using --ssh.")
+@yes_option("Do not ask for confirmation when using --ssh.")
 @click.option(
     "--image", default="busybox:1.36", show_default=True, help="Busybox image for the drill's test workloads."
 )
@@ -115,8 +108,7 @@ def drill(
         question = (
             f"{FAULTS[fault]} This may disrupt applications. Run the drill on the cluster {name!r} for {seconds:g} s?"
         )
-        if not (yes or is_confirmed(question)):
-            raise LabError(f"the drill on {name!r} was not started: confirm it in a terminal, or pass --yes")
+        confirm(question, yes=yes)
     else:
         try:
             hosts = LabHosts(cluster.load_running(name))
@@ -135,8 +127,8 @@ def drill(
         verdict = fullnode.run(cluster.load_running(name), session.config, image, timed())
     else:
         verdict = run(fault, hosts, connect, seconds, image, timed())
-    if output == "json":
-        print_json(verdict.to_dict())
+    if output in DATA_FORMATS:
+        print_data(output, verdict.to_dict())
     else:
         rows = [(promise.title, "yes" if promise.kept else "NO", promise.words) for promise in verdict.promises]
         print_rows([("PROMISE", "KEPT", "DETAILS"), *rows])

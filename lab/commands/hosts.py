@@ -53,7 +53,7 @@ def kill(name: str, host: str) -> None:
 @which_lab
 @click.option("--control", "role", flag_value="control", help="Add a control plane member.")
 @click.option("--node", "role", flag_value="node", default="node", help="Add a node (the default).")
-@timeout_option(120.0, "Seconds to wait for the host to become ready.")
+@timeout_option(120.0, "How long to wait for the host to become ready.")
 def add_host(name: str, role: str, timeout: float | None) -> None:
     """Add a node or a control plane member to a running lab.
 
@@ -73,7 +73,7 @@ def add_host(name: str, role: str, timeout: float | None) -> None:
 @click.command("remove-host")
 @which_lab
 @click.argument("host")
-@timeout_option(60.0, "Seconds to wait for the cluster to remove the host.")
+@timeout_option(60.0, "How long to wait for the cluster to remove the host.")
 @click.option("--delete-volumes", is_flag=True, help="Remove a node even if it has volumes. Their data is lost.")
 def remove_host(name: str, host: str, timeout: float | None, delete_volumes: bool) -> None:
     """Remove a host from a lab and delete its disk.

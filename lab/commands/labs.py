@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +12,9 @@ from click.core import ParameterSource
 import steersman_servers
 from lab.commands.options import DEFAULT, timeout_option, which_lab
 from lab.topology import GRPC_PORT, MACHINE_NAME, PROFILES, PROMETHEUS_PORT, REST_PORT, STORES, LabError, Topology
-from steersman_cli.framework.output import format_option, print_json
+from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome
+from steersman_cli.framework.units import FLOAT_SECONDS
 from steersman_cli.machine.progress import timed
 from steersman_common.ipfamilies import MODES
 
@@ -101,7 +102,7 @@ LISTED_VOLUMES = 10
     metavar="DIR",
     help="Start a new lab with the state and keys that `steer backup restore --control-plane DIR` wrote.",
 )
-@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
+@timeout_option(120.0, "How long to wait for all nodes to become Ready.")
 @format_option
 @click.pass_context
 def up(
@@ -148,7 +149,7 @@ def _bring_up(
 
     async def start_and_describe() -> tuple[Topology, dict[str, Any], list[str]]:
         topology = await startup.up(name, settings, user, progress, timeout=timeout, restore=restore)
-        document = await cluster.status(topology) if output == "json" else {}
+        document = await cluster.status(topology) if output in DATA_FORMATS else {}
         if not (settings.get("monitoring") and topology.monitoring):
             return topology, document, []
         async with cluster.connect(topology) as client:
@@ -168,8 +169,8 @@ def _bring_up(
             for_kubectl = f"the current context is {name}" if is_current else f"kubectl config use-context {name}"
         except ConfigError as error:
             progress(f"warning: your kubeconfig is unchanged: {error}")
-    if output == "json":
-        print_json(document)
+    if output in DATA_FORMATS:
+        print_data(output, document)
         return
     click.echo(
         f"lab/{name} up: {len(topology.controls)} control, {len(topology.workers)} nodes, "
@@ -206,8 +207,8 @@ def status(name: str, output: str) -> None:
     from lab import cluster  # noqa: PLC0415
 
     document = asyncio.run(cluster.status(cluster.load(name)))
-    if output == "json":
-        print_json(document)
+    if output in DATA_FORMATS:
+        print_data(output, document)
         return
     click.echo(f"lab/{name}", err=True)  # show which lab this is, because --name is optional
     rows = [("HOST", "ROLE", "ADDRESS", "STATE", "PROCESSES")]
@@ -248,10 +249,10 @@ def examples() -> None:
 @which_lab
 @click.option(
     "--grace-period",
-    type=click.FloatRange(0),
+    type=FLOAT_SECONDS,
     default=30.0,
     show_default=True,
-    help="Seconds to wait for containers to exit after SIGTERM.",
+    help="How long to wait for containers to exit after SIGTERM.",
 )
 @format_option
 def stop(name: str, grace_period: float, output: str) -> None:
@@ -266,16 +267,14 @@ def stop(name: str, grace_period: float, output: str) -> None:
     from lab import cluster, shutdown  # noqa: PLC0415
 
     was_running = shutdown.stop(cluster.load(name), timed(), grace=grace_period)
-    if output == "json":
-        print_json({"name": name, "state": "stopped", "changed": was_running})
-    else:
-        click.echo(f"lab/{name} stopped" if was_running else f"lab/{name} was already stopped")
+    text = f"lab/{name} stopped" if was_running else f"lab/{name} was already stopped"
+    print_outcome(output, {"name": name, "state": "stopped", "changed": was_running}, text)
 
 
 @click.command()
 @which_lab
 @click.argument("host", required=False)
-@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
+@timeout_option(120.0, "How long to wait for all nodes to become Ready.")
 @format_option
 def start(name: str, host: str | None, timeout: float | None, output: str) -> None:
     """Resume a stopped lab, or power on one of its hosts.
@@ -295,15 +294,12 @@ def start(name: str, host: str | None, timeout: float | None, output: str) -> No
         return
     topology = cluster.load_running(name)
     cluster.start(topology, topology.host(host))
-    if output == "json":
-        print_json({"name": name, "host": host, "state": "running"})
-    else:
-        click.echo(f"host/{host} started in lab {name}")
+    print_outcome(output, {"name": name, "host": host, "state": "running"}, f"host/{host} started in lab {name}")
 
 
 @click.command()
 @which_lab
-@click.option("-y", "--yes", "-q", "--quiet", is_flag=True, help="Do not ask for confirmation.")
+@yes_option(former=("-q", "--quiet"))
 @format_option
 @click.pass_context
 def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:
@@ -324,13 +320,11 @@ def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:
     volumes = cluster.volumes(name)
     # Without --name, repeating the command would delete the next lab, which has become the current one.
     is_implied = context.get_parameter_source("name") is ParameterSource.DEFAULT and name in cluster.names()
-    if (volumes or is_implied) and not yes and sys.stdin is not None and sys.stdin.isatty():
+    if (volumes or is_implied) and not yes and has_terminal():
         _confirm_deletion(name, volumes)
     existed = cluster.down(name, timed())
-    if output == "json":
-        print_json({"name": name, "state": "deleted", "changed": existed, "deletedVolumes": volumes})
-    else:
-        click.echo(f"lab/{name} down" if existed else f"lab/{name} was not up")
+    text = f"lab/{name} down" if existed else f"lab/{name} was not up"
+    print_outcome(output, {"name": name, "state": "deleted", "changed": existed, "deletedVolumes": volumes}, text)
 
 
 def _confirm_deletion(name: str, volumes: list[str]) -> None:
@@ -338,7 +332,7 @@ def _confirm_deletion(name: str, volumes: list[str]) -> None:
         more = [f"and {len(volumes) - LISTED_VOLUMES} more"] if len(volumes) > LISTED_VOLUMES else []
         heading = f"The lab {name} has data in these persistent volumes (`steer volume list` shows their claims):"
         click.echo("\n  ".join([heading, *volumes[:LISTED_VOLUMES], *more]), err=True)
-    if not click.confirm(f"Delete the lab {name} with all its objects, images and volumes?", default=False, err=True):
+    if not ask(f"Delete the lab {name} with all its objects, images and volumes?"):
         raise LabError(f"nothing was deleted; `steer lab stop --name {name}` stops the lab and keeps its data")
 
 

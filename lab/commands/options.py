@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
 
-F = TypeVar("F", bound=Callable[..., Any])
+from steersman_cli.framework.options import F
+from steersman_cli.framework.units import FLOAT_SECONDS
 
 DEFAULT = "lab"
 
@@ -49,7 +49,8 @@ def timeout_option(default_s: float, help_text: str) -> Callable[[F], F]:
 
     return click.option(
         "--timeout",
+        type=FLOAT_SECONDS,
         default=default_s,
         callback=given,
-        help=f"{help_text}  [default: {default_s:g}, more on a slow machine]",
+        help=f"{help_text}  [default: {default_s:g}s, more on a slow machine]",
     )

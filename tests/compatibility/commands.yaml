@@ -7,7 +7,7 @@ steer --config: {takes: path}
 steer --context: {takes: text}
 steer --kubeconfig: {takes: file}
 steer --namespace: {takes: text}
-steer --request-timeout: {takes: text, default: '30'}
+steer --request-timeout: {takes: duration, default: '30'}
 steer -n: {takes: text}
 steer annotate: {does: command}
 steer annotate --all: {takes: nothing}
@@ -36,10 +36,10 @@ steer api-resources --api-group: {takes: text}
 steer api-resources --categories: {takes: text, repeatable: true}
 steer api-resources --namespaced: {takes: boolean}
 steer api-resources --no-headers: {takes: nothing}
-steer api-resources --output: {takes: choice, choices: [json, name, wide, yaml]}
+steer api-resources --output: {takes: choice, choices: [json, yaml, name, wide]}
 steer api-resources --sort-by: {takes: choice, choices: [name, kind]}
 steer api-resources --verbs: {takes: text, repeatable: true}
-steer api-resources -o: {takes: choice, choices: [json, name, wide, yaml]}
+steer api-resources -o: {takes: choice, choices: [json, yaml, name, wide]}
 steer api-versions: {does: command}
 steer apply: {does: group}
 steer apply --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -59,7 +59,7 @@ steer apply -k: {takes: text}
 steer apply -l: {takes: text}
 steer apply -o: {takes: form}
 steer apply edit-last-applied: {does: command}
-steer apply edit-last-applied --dry-run: {takes: choice, choices: [none, server], default: none}
+steer apply edit-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer apply edit-last-applied --field-manager: {takes: text, default: steer-apply}
 steer apply edit-last-applied --output: {takes: form}
 steer apply edit-last-applied --show-managed-fields: {takes: nothing}
@@ -67,7 +67,7 @@ steer apply edit-last-applied -o: {takes: form}
 steer apply edit-last-applied <1>: {takes: text, values: -1, required: true}
 steer apply set-last-applied: {does: command}
 steer apply set-last-applied --create-annotation: {takes: nothing}
-steer apply set-last-applied --dry-run: {takes: choice, choices: [none, server], default: none}
+steer apply set-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer apply set-last-applied --field-manager: {takes: text, default: steer-apply}
 steer apply set-last-applied --filename: {takes: text, repeatable: true}
 steer apply set-last-applied --kustomize: {takes: text}
@@ -131,71 +131,71 @@ steer autoscale <1>: {takes: text, values: -1}
 steer backup: {does: group}
 steer backup create: {does: command}
 steer backup create --max-freeze: {takes: duration, default: 5m}
-steer backup create --output: {takes: choice, choices: [text, json], default: text}
+steer backup create --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup create --password-file: {takes: file}
 steer backup create --repo: {takes: text}
 steer backup create --restic-flag: {takes: text, repeatable: true}
-steer backup create -o: {takes: choice, choices: [text, json], default: text}
+steer backup create -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup list: {does: command}
-steer backup list --output: {takes: choice, choices: [text, json], default: text}
+steer backup list --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup list --password-file: {takes: file}
 steer backup list --repo: {takes: text}
 steer backup list --restic-flag: {takes: text, repeatable: true}
-steer backup list -o: {takes: choice, choices: [text, json], default: text}
+steer backup list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune: {does: command}
 steer backup prune --dry-run: {takes: nothing}
 steer backup prune --keep: {takes: integer range, required: true}
-steer backup prune --output: {takes: choice, choices: [text, json], default: text}
+steer backup prune --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune --password-file: {takes: file}
 steer backup prune --repo: {takes: text}
 steer backup prune --restic-flag: {takes: text, repeatable: true}
-steer backup prune -o: {takes: choice, choices: [text, json], default: text}
+steer backup prune -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup restore: {does: command}
 steer backup restore --all: {takes: nothing}
 steer backup restore --claim: {takes: text}
 steer backup restore --control-plane: {takes: directory}
 steer backup restore --into: {takes: text}
-steer backup restore --output: {takes: choice, choices: [text, json], default: text}
+steer backup restore --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup restore --overwrite: {takes: nothing}
 steer backup restore --password-file: {takes: file}
 steer backup restore --repo: {takes: text}
 steer backup restore --restic-flag: {takes: text, repeatable: true}
 steer backup restore --to: {takes: text}
-steer backup restore -o: {takes: choice, choices: [text, json], default: text}
+steer backup restore -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup restore <1>: {takes: text, default: latest}
 steer backup schedule: {does: group}
 steer backup schedule delete: {does: command}
-steer backup schedule delete --output: {takes: choice, choices: [text, json], default: text}
-steer backup schedule delete -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule delete --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup schedule delete -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule run: {does: command}
 steer backup schedule run --no-wait: {takes: nothing, default: true}
-steer backup schedule run --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule run --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule run --wait: {takes: nothing, default: true}
-steer backup schedule run -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule run -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule set: {does: command}
 steer backup schedule set --cacert: {takes: file}
 steer backup schedule set --keep: {takes: integer range, required: true}
 steer backup schedule set --max-duration: {takes: duration, default: 12h}
 steer backup schedule set --max-freeze: {takes: duration, default: 5m}
 steer backup schedule set --no-wait: {takes: nothing, default: true}
-steer backup schedule set --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule set --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule set --password-file: {takes: file}
 steer backup schedule set --repo: {takes: text, required: true}
 steer backup schedule set --ssh-key: {takes: file}
 steer backup schedule set --ssh-known-hosts: {takes: file}
 steer backup schedule set --time-zone: {takes: text, default: UTC}
 steer backup schedule set --wait: {takes: nothing, default: true}
-steer backup schedule set -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule set -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup schedule set <1>: {takes: text, required: true}
 steer backup schedule status: {does: command}
-steer backup schedule status --output: {takes: choice, choices: [text, json], default: text}
-steer backup schedule status -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule status --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer backup schedule status -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup verify: {does: command}
-steer backup verify --output: {takes: choice, choices: [text, json], default: text}
+steer backup verify --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup verify --password-file: {takes: file}
 steer backup verify --repo: {takes: text}
 steer backup verify --restic-flag: {takes: text, repeatable: true}
-steer backup verify -o: {takes: choice, choices: [text, json], default: text}
+steer backup verify -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup verify <1>: {takes: text, default: latest}
 steer certificate: {does: group}
 steer certificate approve: {does: command}
@@ -204,14 +204,14 @@ steer certificate deny: {does: command}
 steer certificate deny <1>: {takes: text, values: -1, required: true}
 steer cluster: {does: group}
 steer cluster add: {does: command}
-steer cluster add --output: {takes: choice, choices: [text, json], default: text}
-steer cluster add -o: {takes: choice, choices: [text, json], default: text}
+steer cluster add --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster add -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster add <1>: {takes: text, required: true}
 steer cluster add <2>: {takes: text, required: true}
 steer cluster ca: {does: command}
-steer cluster ca --output: {takes: choice, choices: [text, json], default: text}
+steer cluster ca --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster ca --wait: {takes: duration}
-steer cluster ca -o: {takes: choice, choices: [text, json], default: text}
+steer cluster ca -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster create: {does: command}
 steer cluster create --control: {takes: choice, choices: ['1', '3', '5'], default: '1'}
 steer cluster create --num-nodes: {takes: integer, default: 3}
@@ -219,27 +219,29 @@ steer cluster create --provider: {takes: text, default: netns}
 steer cluster create <1>: {takes: text, required: true}
 steer cluster defaults: {does: command}
 steer cluster defaults --adopt: {takes: choice, choices: [k3s-compatibility, load-balancer-on-nodes, image-quota, source-address-check, volume-trash], repeatable: true}
-steer cluster defaults --output: {takes: choice, choices: [text, json], default: text}
-steer cluster defaults -o: {takes: choice, choices: [text, json], default: text}
+steer cluster defaults --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster defaults -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster delete: {does: command}
 steer cluster delete --quiet: {takes: nothing}
+steer cluster delete --yes: {takes: nothing}
 steer cluster delete -q: {takes: nothing}
+steer cluster delete -y: {takes: nothing}
 steer cluster delete <1>: {takes: text, values: -1, required: true}
 steer cluster describe: {does: command}
-steer cluster describe --output: {takes: choice, choices: [text, json], default: text}
-steer cluster describe -o: {takes: choice, choices: [text, json], default: text}
+steer cluster describe --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster describe -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster describe <1>: {takes: text, required: true}
 steer cluster enable-ipv6: {does: command}
 steer cluster enable-ipv6 --cluster-cidr: {takes: text}
-steer cluster enable-ipv6 --output: {takes: choice, choices: [text, json], default: text}
+steer cluster enable-ipv6 --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster enable-ipv6 --service-cidr: {takes: text}
 steer cluster enable-ipv6 --wait: {takes: duration, default: 2m}
 steer cluster enable-ipv6 --yes: {takes: nothing}
-steer cluster enable-ipv6 -o: {takes: choice, choices: [text, json], default: text}
+steer cluster enable-ipv6 -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster enable-ipv6 -y: {takes: nothing}
 steer cluster encryption: {does: command}
-steer cluster encryption --output: {takes: choice, choices: [text, json], default: text}
-steer cluster encryption -o: {takes: choice, choices: [text, json], default: text}
+steer cluster encryption --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster encryption -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster init: {does: command}
 steer cluster init --acme-ca-file: {takes: text}
 steer cluster init --acme-directory: {takes: text}
@@ -261,7 +263,7 @@ steer cluster init --node-flag: {takes: text, repeatable: true}
 steer cluster init --node-ipv6: {takes: text}
 steer cluster init --node-label: {takes: text, repeatable: true}
 steer cluster init --node-taint: {takes: text, repeatable: true}
-steer cluster init --output: {takes: choice, choices: [text, json], default: text}
+steer cluster init --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster init --profile: {takes: text}
 steer cluster init --provider-id: {takes: text}
 steer cluster init --registry-mirror: {takes: text, repeatable: true}
@@ -269,7 +271,7 @@ steer cluster init --service-cidr: {takes: text}
 steer cluster init --timeout: {takes: duration, default: 5m}
 steer cluster init --tls-san: {takes: text, repeatable: true}
 steer cluster init --unset: {takes: text, repeatable: true}
-steer cluster init -o: {takes: choice, choices: [text, json], default: text}
+steer cluster init -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster join: {does: command}
 steer cluster join --address: {takes: text}
 steer cluster join --agent: {takes: nothing}
@@ -282,61 +284,63 @@ steer cluster join --node-flag: {takes: text, repeatable: true}
 steer cluster join --node-ipv6: {takes: text}
 steer cluster join --node-label: {takes: text, repeatable: true}
 steer cluster join --node-taint: {takes: text, repeatable: true}
-steer cluster join --output: {takes: choice, choices: [text, json], default: text}
+steer cluster join --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster join --provider-id: {takes: text}
 steer cluster join --timeout: {takes: duration, default: 5m}
 steer cluster join --tls-san: {takes: text, repeatable: true}
 steer cluster join --token-file: {takes: file, default: '-'}
 steer cluster join --unset: {takes: text, repeatable: true}
-steer cluster join -o: {takes: choice, choices: [text, json], default: text}
+steer cluster join -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster join <1>: {takes: text, required: true}
 steer cluster list: {does: command}
-steer cluster list --output: {takes: choice, choices: [text, json], default: text}
-steer cluster list -o: {takes: choice, choices: [text, json], default: text}
+steer cluster list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster members: {does: command}
-steer cluster members --output: {takes: choice, choices: [text, json], default: text}
-steer cluster members -o: {takes: choice, choices: [text, json], default: text}
+steer cluster members --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster members -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster pod-range: {does: group}
 steer cluster pod-range add: {does: command}
-steer cluster pod-range add --output: {takes: choice, choices: [text, json], default: text}
-steer cluster pod-range add -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range add --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster pod-range add -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster pod-range add <1>: {takes: text, required: true}
 steer cluster pod-range list: {does: command}
-steer cluster pod-range list --output: {takes: choice, choices: [text, json], default: text}
-steer cluster pod-range list -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster pod-range list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster pod-range remove: {does: command}
-steer cluster pod-range remove --output: {takes: choice, choices: [text, json], default: text}
-steer cluster pod-range remove -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range remove --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster pod-range remove -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster pod-range remove <1>: {takes: text, required: true}
 steer cluster promote: {does: command}
 steer cluster promote --no-wait: {takes: nothing, default: true}
-steer cluster promote --output: {takes: choice, choices: [text, json], default: text}
+steer cluster promote --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster promote --timeout: {takes: duration, default: 10m}
 steer cluster promote --wait: {takes: nothing, default: true}
-steer cluster promote -o: {takes: choice, choices: [text, json], default: text}
+steer cluster promote -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster promote <1>: {takes: text, required: true}
 steer cluster reconnect: {does: command}
 steer cluster reconnect --address: {takes: text}
-steer cluster reconnect --output: {takes: choice, choices: [text, json], default: text}
+steer cluster reconnect --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster reconnect --timeout: {takes: duration, default: 5m}
-steer cluster reconnect -o: {takes: choice, choices: [text, json], default: text}
+steer cluster reconnect -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster reconnect <1>: {takes: text, values: -1}
 steer cluster recover: {does: command}
 steer cluster recover --apply: {takes: nothing}
-steer cluster recover --output: {takes: choice, choices: [text, json], default: text}
+steer cluster recover --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster recover --timeout: {takes: duration, default: 5m}
 steer cluster recover --yes: {takes: nothing}
-steer cluster recover -o: {takes: choice, choices: [text, json], default: text}
+steer cluster recover -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster recover -y: {takes: nothing}
 steer cluster remove: {does: command}
-steer cluster remove --output: {takes: choice, choices: [text, json], default: text}
-steer cluster remove -o: {takes: choice, choices: [text, json], default: text}
+steer cluster remove --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster remove -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster remove <1>: {takes: text, required: true}
 steer cluster resize: {does: command}
 steer cluster resize --delete-volumes: {takes: nothing}
 steer cluster resize --num-nodes: {takes: integer, required: true}
 steer cluster resize --quiet: {takes: nothing}
+steer cluster resize --yes: {takes: nothing}
 steer cluster resize -q: {takes: nothing}
+steer cluster resize -y: {takes: nothing}
 steer cluster resize <1>: {takes: text, required: true}
 steer cluster restore: {does: command}
 steer cluster restore --acme-ca-file: {takes: text}
@@ -359,7 +363,7 @@ steer cluster restore --node-flag: {takes: text, repeatable: true}
 steer cluster restore --node-ipv6: {takes: text}
 steer cluster restore --node-label: {takes: text, repeatable: true}
 steer cluster restore --node-taint: {takes: text, repeatable: true}
-steer cluster restore --output: {takes: choice, choices: [text, json], default: text}
+steer cluster restore --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster restore --password-file: {takes: file}
 steer cluster restore --profile: {takes: text}
 steer cluster restore --provider-id: {takes: text}
@@ -371,61 +375,62 @@ steer cluster restore --timeout: {takes: duration, default: 5m}
 steer cluster restore --tls-san: {takes: text, repeatable: true}
 steer cluster restore --unset: {takes: text, repeatable: true}
 steer cluster restore --yes: {takes: nothing}
-steer cluster restore -o: {takes: choice, choices: [text, json], default: text}
+steer cluster restore -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster restore -y: {takes: nothing}
 steer cluster restore <1>: {takes: text, default: latest}
 steer cluster rotate-encryption: {does: command}
-steer cluster rotate-encryption --output: {takes: choice, choices: [text, json], default: text}
-steer cluster rotate-encryption --timeout: {takes: text, default: 5m}
-steer cluster rotate-encryption -o: {takes: choice, choices: [text, json], default: text}
+steer cluster rotate-encryption --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster rotate-encryption --timeout: {takes: duration, default: 5m}
+steer cluster rotate-encryption -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster snapshot: {does: group}
 steer cluster snapshot restore: {does: command}
 steer cluster snapshot restore --data-dir: {takes: text, required: true}
 steer cluster snapshot restore --initial-cluster: {takes: text, required: true}
-steer cluster snapshot restore --output: {takes: choice, choices: [text, json], default: text}
-steer cluster snapshot restore -o: {takes: choice, choices: [text, json], default: text}
+steer cluster snapshot restore --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster snapshot restore -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster snapshot restore <1>: {takes: file, required: true}
 steer cluster snapshot save: {does: command}
-steer cluster snapshot save --output: {takes: choice, choices: [text, json], default: text}
-steer cluster snapshot save -o: {takes: choice, choices: [text, json], default: text}
+steer cluster snapshot save --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster snapshot save -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster snapshot save <1>: {takes: file, required: true}
 steer cluster snapshot verify: {does: command}
-steer cluster snapshot verify --output: {takes: choice, choices: [text, json], default: text}
-steer cluster snapshot verify -o: {takes: choice, choices: [text, json], default: text}
+steer cluster snapshot verify --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster snapshot verify -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster snapshot verify <1>: {takes: file, required: true}
 steer cluster start: {does: command}
-steer cluster start --output: {takes: choice, choices: [text, json], default: text}
-steer cluster start -o: {takes: choice, choices: [text, json], default: text}
+steer cluster start --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster start -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster start <1>: {takes: text, required: true}
 steer cluster status: {does: command}
-steer cluster status --output: {takes: choice, choices: [text, json], default: text}
-steer cluster status -o: {takes: choice, choices: [text, json], default: text}
+steer cluster status --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster status -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster stop: {does: command}
-steer cluster stop --output: {takes: choice, choices: [text, json], default: text}
-steer cluster stop -o: {takes: choice, choices: [text, json], default: text}
+steer cluster stop --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster stop -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster stop <1>: {takes: text, required: true}
 steer cluster transfer-leader: {does: command}
-steer cluster transfer-leader --output: {takes: choice, choices: [text, json], default: text}
-steer cluster transfer-leader -o: {takes: choice, choices: [text, json], default: text}
+steer cluster transfer-leader --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer cluster transfer-leader -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster transfer-leader <1>: {takes: text, required: true}
 steer cluster uninstall: {does: command}
 steer cluster uninstall --delete-volumes: {takes: nothing}
 steer cluster uninstall --force: {takes: nothing}
 steer cluster uninstall --keep-volumes: {takes: nothing}
-steer cluster uninstall --output: {takes: choice, choices: [text, json], default: text}
+steer cluster uninstall --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster uninstall --timeout: {takes: duration, default: 5m}
 steer cluster uninstall --yes: {takes: nothing}
-steer cluster uninstall -o: {takes: choice, choices: [text, json], default: text}
+steer cluster uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster uninstall -y: {takes: nothing}
 steer cluster upgrade: {does: command}
 steer cluster upgrade --check: {takes: nothing}
+steer cluster upgrade --dry-run: {takes: nothing}
 steer cluster upgrade --for-playbook: {takes: nothing}
 steer cluster upgrade --ignore-check: {takes: text, repeatable: true}
-steer cluster upgrade --output: {takes: choice, choices: [text, json], default: text}
+steer cluster upgrade --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster upgrade --rollback: {takes: nothing}
 steer cluster upgrade --ssh: {takes: text}
 steer cluster upgrade --timeout: {takes: duration, default: 5m}
-steer cluster upgrade -o: {takes: choice, choices: [text, json], default: text}
+steer cluster upgrade -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer cluster upgrade <1>: {takes: file}
 steer cluster-info: {does: command}
 steer completion: {does: command}
@@ -439,33 +444,33 @@ steer compose -f: {takes: path, repeatable: true}
 steer compose -p: {takes: text}
 steer compose build: {does: command}
 steer compose build --no-cache: {takes: nothing}
-steer compose build --output: {takes: choice, choices: [text, json], default: text}
+steer compose build --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose build --pull: {takes: nothing}
-steer compose build -o: {takes: choice, choices: [text, json], default: text}
+steer compose build -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose build <1>: {takes: text, values: -1}
 steer compose config: {does: command}
-steer compose config --output: {takes: choice, choices: [text, json], default: text}
+steer compose config --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose config --quiet: {takes: nothing}
 steer compose config --services: {takes: nothing}
-steer compose config -o: {takes: choice, choices: [text, json], default: text}
+steer compose config -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose config -q: {takes: nothing}
 steer compose convert: {does: command}
 steer compose convert --for: {takes: choice, choices: [lab, machines]}
-steer compose convert --output: {takes: choice, choices: [text, json], default: text}
-steer compose convert -o: {takes: choice, choices: [text, json], default: text}
+steer compose convert --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer compose convert -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose cp: {does: command}
 steer compose cp --archive: {takes: nothing}
 steer compose cp --index: {takes: integer range}
-steer compose cp --output: {takes: choice, choices: [text, json], default: text}
+steer compose cp --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose cp -a: {takes: nothing}
-steer compose cp -o: {takes: choice, choices: [text, json], default: text}
+steer compose cp -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose cp <1>: {takes: text, required: true}
 steer compose cp <2>: {takes: text, required: true}
 steer compose down: {does: command}
 steer compose down --remove-orphans: {takes: nothing}
-steer compose down --timeout: {takes: integer range}
+steer compose down --timeout: {takes: duration}
 steer compose down --volumes: {takes: nothing}
-steer compose down -t: {takes: integer range}
+steer compose down -t: {takes: duration}
 steer compose down -v: {takes: nothing}
 steer compose down <1>: {takes: text, values: -1}
 steer compose exec: {does: command}
@@ -499,38 +504,38 @@ steer compose logs -t: {takes: nothing}
 steer compose logs <1>: {takes: text, values: -1}
 steer compose ls: {does: command}
 steer compose ls --all: {takes: nothing}
-steer compose ls --format: {takes: choice, choices: [text, table, json], default: text}
-steer compose ls --output: {takes: choice, choices: [text, table, json], default: text}
+steer compose ls --format: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose ls --output: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ls --quiet: {takes: nothing}
 steer compose ls -a: {takes: nothing}
-steer compose ls -o: {takes: choice, choices: [text, table, json], default: text}
+steer compose ls -o: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ls -q: {takes: nothing}
 steer compose port: {does: command}
-steer compose port --output: {takes: choice, choices: [text, json], default: text}
+steer compose port --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose port --protocol: {takes: choice, choices: [tcp, udp], default: tcp}
-steer compose port -o: {takes: choice, choices: [text, json], default: text}
+steer compose port -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose port <1>: {takes: text, required: true}
 steer compose port <2>: {takes: integer, required: true}
 steer compose ps: {does: command}
 steer compose ps --all: {takes: nothing}
-steer compose ps --format: {takes: choice, choices: [text, table, json], default: text}
-steer compose ps --output: {takes: choice, choices: [text, table, json], default: text}
+steer compose ps --format: {takes: choice, choices: [text, table, json, yaml], default: text}
+steer compose ps --output: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ps --quiet: {takes: nothing}
 steer compose ps --services: {takes: nothing}
 steer compose ps --status: {takes: choice, choices: [created, running, restarting, exited, removing], repeatable: true}
 steer compose ps -a: {takes: nothing}
-steer compose ps -o: {takes: choice, choices: [text, table, json], default: text}
+steer compose ps -o: {takes: choice, choices: [text, table, json, yaml], default: text}
 steer compose ps -q: {takes: nothing}
 steer compose ps <1>: {takes: text, values: -1}
 steer compose pull: {does: command}
 steer compose pull --include-deps: {takes: nothing}
-steer compose pull --output: {takes: choice, choices: [text, json], default: text}
-steer compose pull -o: {takes: choice, choices: [text, json], default: text}
+steer compose pull --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer compose pull -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose pull <1>: {takes: text, values: -1}
 steer compose restart: {does: command}
 steer compose restart --no-deps: {takes: nothing}
-steer compose restart --timeout: {takes: integer range}
-steer compose restart -t: {takes: integer range}
+steer compose restart --timeout: {takes: duration}
+steer compose restart -t: {takes: duration}
 steer compose restart <1>: {takes: text, values: -1}
 steer compose run: {does: command}
 steer compose run --build: {takes: nothing}
@@ -543,7 +548,7 @@ steer compose run --no-TTY: {takes: nothing}
 steer compose run --no-deps: {takes: nothing}
 steer compose run --no-interactive: {takes: nothing, default: true}
 steer compose run --no-tty: {takes: nothing}
-steer compose run --output: {takes: choice, choices: [text, json], default: text}
+steer compose run --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose run --publish: {takes: text, repeatable: true}
 steer compose run --remove-orphans: {takes: nothing}
 steer compose run --rm: {takes: nothing}
@@ -557,7 +562,7 @@ steer compose run -T: {takes: nothing}
 steer compose run -d: {takes: nothing}
 steer compose run -e: {takes: text, repeatable: true}
 steer compose run -i: {takes: nothing, default: true}
-steer compose run -o: {takes: choice, choices: [text, json], default: text}
+steer compose run -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer compose run -p: {takes: text, repeatable: true}
 steer compose run -t: {takes: nothing}
 steer compose run -u: {takes: text}
@@ -570,8 +575,8 @@ steer compose start --wait: {takes: nothing}
 steer compose start --wait-timeout: {takes: duration, default: 5m}
 steer compose start <1>: {takes: text, values: -1}
 steer compose stop: {does: command}
-steer compose stop --timeout: {takes: integer range}
-steer compose stop -t: {takes: integer range}
+steer compose stop --timeout: {takes: duration}
+steer compose stop -t: {takes: duration}
 steer compose stop <1>: {takes: text, values: -1}
 steer compose up: {does: command}
 steer compose up --abort-on-container-exit: {takes: nothing}
@@ -1038,11 +1043,11 @@ steer delete: {does: command}
 steer delete --all: {takes: nothing}
 steer delete --all-namespaces: {takes: nothing}
 steer delete --cascade: {takes: text, default: background}
-steer delete --dry-run: {takes: choice, choices: [none, server], default: none}
+steer delete --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer delete --field-selector: {takes: text}
 steer delete --filename: {takes: text, repeatable: true}
 steer delete --force: {takes: nothing}
-steer delete --grace-period: {takes: integer}
+steer delete --grace-period: {takes: duration}
 steer delete --ignore-not-found: {takes: nothing}
 steer delete --kustomize: {takes: text}
 steer delete --no-wait: {takes: nothing, default: true}
@@ -1078,7 +1083,7 @@ steer diff --filename: {takes: text, repeatable: true}
 steer diff --force-conflicts: {takes: nothing}
 steer diff --from: {takes: text}
 steer diff --kustomize: {takes: text}
-steer diff --output: {takes: choice, choices: [diff, json], default: diff}
+steer diff --output: {takes: choice, choices: [diff, json, yaml], default: diff}
 steer diff --recursive: {takes: nothing}
 steer diff --selector: {takes: text}
 steer diff --server-side: {takes: nothing}
@@ -1088,20 +1093,20 @@ steer diff -R: {takes: nothing}
 steer diff -f: {takes: text, repeatable: true}
 steer diff -k: {takes: text}
 steer diff -l: {takes: text}
-steer diff -o: {takes: choice, choices: [diff, json], default: diff}
+steer diff -o: {takes: choice, choices: [diff, json, yaml], default: diff}
 steer diff <1>: {takes: text, values: -1}
 steer doctor: {does: command}
 steer doctor --image: {takes: text, repeatable: true}
 steer doctor --only: {takes: choice, choices: [machine, cluster]}
-steer doctor --output: {takes: choice, choices: [text, json], default: text}
+steer doctor --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer doctor --registry: {takes: nothing}
 steer doctor --strict: {takes: nothing}
-steer doctor -o: {takes: choice, choices: [text, json], default: text}
+steer doctor -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer drain: {does: command}
 steer drain --delete-emptydir-data: {takes: nothing}
 steer drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer drain --force: {takes: nothing}
-steer drain --grace-period: {takes: integer, default: -1}
+steer drain --grace-period: {takes: duration, default: -1}
 steer drain --ignore-daemonsets: {takes: nothing}
 steer drain --pod-selector: {takes: text}
 steer drain --selector: {takes: text}
@@ -1112,13 +1117,14 @@ steer drill: {does: command}
 steer drill --for: {takes: duration, default: 30s}
 steer drill --image: {takes: text, default: 'busybox:1.36'}
 steer drill --name: {takes: text, default: lab}
-steer drill --output: {takes: choice, choices: [text, json], default: text}
+steer drill --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer drill --ssh: {takes: text}
 steer drill --yes: {takes: nothing}
-steer drill -o: {takes: choice, choices: [text, json], default: text}
+steer drill -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer drill -y: {takes: nothing}
 steer drill <1>: {takes: choice, choices: [quorum-loss, partition, kill-node, slow-disk, full-disk, clock-jump, long-power-off, full-node, lost-disk, restore-backup], required: true}
 steer edit: {does: command}
-steer edit --dry-run: {takes: choice, choices: [none, server], default: none}
+steer edit --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer edit --field-manager: {takes: text, default: steer-edit}
 steer edit --output: {takes: form}
 steer edit --save-config: {takes: nothing}
@@ -1209,9 +1215,9 @@ steer get <1>: {takes: text, values: -1}
 steer history: {does: command}
 steer history --limit: {takes: integer}
 steer history --no-headers: {takes: nothing}
-steer history --output: {takes: choice, choices: [wide, json]}
+steer history --output: {takes: choice, choices: [text, wide, json, yaml]}
 steer history --show: {takes: integer}
-steer history -o: {takes: choice, choices: [wide, json]}
+steer history -o: {takes: choice, choices: [text, wide, json, yaml]}
 steer history <1>: {takes: text, values: -1}
 steer image: {does: group}
 steer image build: {does: command}
@@ -1222,56 +1228,56 @@ steer image build --label: {takes: text, repeatable: true}
 steer image build --load: {takes: nothing, default: true}
 steer image build --no-cache: {takes: nothing}
 steer image build --no-load: {takes: nothing, default: true}
-steer image build --output: {takes: choice, choices: [text, json], default: text}
+steer image build --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer image build --platform: {takes: text, repeatable: true}
 steer image build --pull: {takes: nothing}
 steer image build --secret: {takes: text, repeatable: true}
 steer image build --tag: {takes: name, repeatable: true, required: true}
 steer image build --target: {takes: text}
 steer image build -f: {takes: text}
-steer image build -o: {takes: choice, choices: [text, json], default: text}
+steer image build -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image build -t: {takes: name, repeatable: true, required: true}
 steer image build <1>: {takes: text, default: .}
 steer image list: {does: command}
-steer image list --output: {takes: choice, choices: [text, json], default: text}
-steer image list -o: {takes: choice, choices: [text, json], default: text}
+steer image list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image load: {does: command}
 steer image load --input: {takes: text}
-steer image load --output: {takes: choice, choices: [text, json], default: text}
+steer image load --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer image load --tag: {takes: name, repeatable: true}
 steer image load -i: {takes: text}
-steer image load -o: {takes: choice, choices: [text, json], default: text}
+steer image load -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image load -t: {takes: name, repeatable: true}
 steer image load <1>: {takes: text, default: '-'}
 steer image ls: {does: command}
-steer image ls --output: {takes: choice, choices: [text, json], default: text}
-steer image ls -o: {takes: choice, choices: [text, json], default: text}
+steer image ls --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image ls -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image pull: {does: command}
 steer image pull --all-platforms: {takes: nothing}
-steer image pull --output: {takes: choice, choices: [text, json], default: text}
+steer image pull --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer image pull --platform: {takes: text, repeatable: true}
-steer image pull -o: {takes: choice, choices: [text, json], default: text}
+steer image pull -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image pull <1>: {takes: name, values: -1, required: true}
 steer image push: {does: command}
-steer image push --output: {takes: choice, choices: [text, json], default: text}
-steer image push -o: {takes: choice, choices: [text, json], default: text}
+steer image push --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image push -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image push <1>: {takes: name, required: true}
 steer image push <2>: {takes: name}
 steer image remove: {does: command}
-steer image remove --output: {takes: choice, choices: [text, json], default: text}
-steer image remove -o: {takes: choice, choices: [text, json], default: text}
+steer image remove --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image remove -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image remove <1>: {takes: name, values: -1, required: true}
 steer image rm: {does: command}
-steer image rm --output: {takes: choice, choices: [text, json], default: text}
-steer image rm -o: {takes: choice, choices: [text, json], default: text}
+steer image rm --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image rm -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image rm <1>: {takes: name, values: -1, required: true}
 steer image save: {does: command}
 steer image save --output: {takes: text}
 steer image save -o: {takes: text}
 steer image save <1>: {takes: name, values: -1, required: true}
 steer image tag: {does: command}
-steer image tag --output: {takes: choice, choices: [text, json], default: text}
-steer image tag -o: {takes: choice, choices: [text, json], default: text}
+steer image tag --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer image tag -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer image tag <1>: {takes: name, required: true}
 steer image tag <2>: {takes: name, required: true}
 steer ingress: {does: group}
@@ -1279,24 +1285,24 @@ steer ingress check: {does: command}
 steer ingress check --filename: {takes: text, repeatable: true}
 steer ingress check --kustomize: {takes: text}
 steer ingress check --nginx-config: {takes: text, default: ingress-nginx/ingress-nginx-controller}
-steer ingress check --output: {takes: choice, choices: [text, json], default: text}
+steer ingress check --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer ingress check --recursive: {takes: nothing}
 steer ingress check -R: {takes: nothing}
 steer ingress check -f: {takes: text, repeatable: true}
 steer ingress check -k: {takes: text}
-steer ingress check -o: {takes: choice, choices: [text, json], default: text}
+steer ingress check -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer kubeconfig: {does: command}
 steer kubeconfig --file: {takes: file}
 steer kubeconfig --merge: {takes: nothing}
-steer kubeconfig --output: {takes: choice, choices: [yaml, json], default: yaml}
+steer kubeconfig --output: {takes: choice, choices: [json, yaml], default: yaml}
 steer kubeconfig --server: {takes: text}
-steer kubeconfig -o: {takes: choice, choices: [yaml, json], default: yaml}
+steer kubeconfig -o: {takes: choice, choices: [json, yaml], default: yaml}
 steer lab: {does: group}
 steer lab add-host: {does: command}
 steer lab add-host --control: {takes: nothing}
 steer lab add-host --name: {takes: text, default: lab}
 steer lab add-host --node: {takes: nothing, default: node}
-steer lab add-host --timeout: {takes: float, default: 120.0}
+steer lab add-host --timeout: {takes: duration, default: 120.0}
 steer lab cut: {does: command}
 steer lab cut --name: {takes: text, default: lab}
 steer lab cut --one-way: {takes: nothing}
@@ -1304,10 +1310,10 @@ steer lab cut <1>: {takes: text, required: true}
 steer lab cut <2>: {takes: text, required: true}
 steer lab down: {does: command}
 steer lab down --name: {takes: text, default: lab}
-steer lab down --output: {takes: choice, choices: [text, json], default: text}
+steer lab down --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab down --quiet: {takes: nothing}
 steer lab down --yes: {takes: nothing}
-steer lab down -o: {takes: choice, choices: [text, json], default: text}
+steer lab down -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab down -q: {takes: nothing}
 steer lab down -y: {takes: nothing}
 steer lab examples: {does: command}
@@ -1326,26 +1332,26 @@ steer lab pause <1>: {takes: text, required: true}
 steer lab remove-host: {does: command}
 steer lab remove-host --delete-volumes: {takes: nothing}
 steer lab remove-host --name: {takes: text, default: lab}
-steer lab remove-host --timeout: {takes: float, default: 60.0}
+steer lab remove-host --timeout: {takes: duration, default: 60.0}
 steer lab remove-host <1>: {takes: text, required: true}
 steer lab resume: {does: command}
 steer lab resume --name: {takes: text, default: lab}
 steer lab resume <1>: {takes: text, required: true}
 steer lab start: {does: command}
 steer lab start --name: {takes: text, default: lab}
-steer lab start --output: {takes: choice, choices: [text, json], default: text}
-steer lab start --timeout: {takes: float, default: 120.0}
-steer lab start -o: {takes: choice, choices: [text, json], default: text}
+steer lab start --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer lab start --timeout: {takes: duration, default: 120.0}
+steer lab start -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab start <1>: {takes: text}
 steer lab status: {does: command}
 steer lab status --name: {takes: text, default: lab}
-steer lab status --output: {takes: choice, choices: [text, json], default: text}
-steer lab status -o: {takes: choice, choices: [text, json], default: text}
+steer lab status --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer lab status -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab stop: {does: command}
-steer lab stop --grace-period: {takes: float range, default: 30.0}
+steer lab stop --grace-period: {takes: duration, default: 30.0}
 steer lab stop --name: {takes: text, default: lab}
-steer lab stop --output: {takes: choice, choices: [text, json], default: text}
-steer lab stop -o: {takes: choice, choices: [text, json], default: text}
+steer lab stop --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer lab stop -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up: {does: command}
 steer lab up --control: {takes: integer, default: 3}
 steer lab up --control-flag: {takes: text, repeatable: true}
@@ -1360,15 +1366,15 @@ steer lab up --node-flag: {takes: text, repeatable: true}
 steer lab up --nodes: {takes: integer, default: 3}
 steer lab up --offline: {takes: nothing}
 steer lab up --online: {takes: nothing}
-steer lab up --output: {takes: choice, choices: [text, json], default: text}
+steer lab up --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up --profile: {takes: choice, choices: [default, hardened], default: default}
 steer lab up --prometheus-port: {takes: integer, default: 9090}
 steer lab up --rest-port: {takes: integer}
 steer lab up --restore: {takes: directory}
 steer lab up --shared-storage: {takes: nothing}
 steer lab up --store: {takes: choice, choices: [embedded, etcd], default: embedded}
-steer lab up --timeout: {takes: float, default: 120.0}
-steer lab up -o: {takes: choice, choices: [text, json], default: text}
+steer lab up --timeout: {takes: duration, default: 120.0}
+steer lab up -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer label: {does: command}
 steer label --all: {takes: nothing}
 steer label --all-namespaces: {takes: nothing}
@@ -1395,11 +1401,11 @@ steer logs: {does: command}
 steer logs --all-containers: {takes: nothing}
 steer logs --container: {takes: text}
 steer logs --follow: {takes: nothing}
-steer logs --limit-bytes: {takes: integer}
+steer logs --limit-bytes: {takes: size}
 steer logs --prefix: {takes: nothing}
 steer logs --previous: {takes: nothing}
 steer logs --selector: {takes: text}
-steer logs --since: {takes: text}
+steer logs --since: {takes: duration}
 steer logs --since-time: {takes: text}
 steer logs --tail: {takes: integer, default: -1}
 steer logs --timestamps: {takes: nothing}
@@ -1427,16 +1433,16 @@ steer migrate <1>: {takes: text, values: -1}
 steer monitoring: {does: group}
 steer monitoring install: {does: command}
 steer monitoring install --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
-steer monitoring install --output: {takes: choice, choices: [text, json], default: text}
+steer monitoring install --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.1'}
 steer monitoring install --prometheus-url: {takes: text}
 steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP], default: LoadBalancer}
 steer monitoring install --storage: {takes: text, default: 5Gi}
 steer monitoring install --timeout: {takes: duration, default: 300}
-steer monitoring install -o: {takes: choice, choices: [text, json], default: text}
+steer monitoring install -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring status: {does: command}
-steer monitoring status --output: {takes: choice, choices: [text, json], default: text}
-steer monitoring status -o: {takes: choice, choices: [text, json], default: text}
+steer monitoring status --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer monitoring status -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer package: {does: group}
 steer package del: {does: command}
 steer package del --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}
@@ -1446,7 +1452,7 @@ steer package del --ignore-not-found: {takes: nothing}
 steer package del --keep-history: {takes: nothing}
 steer package del --no-hooks: {takes: nothing}
 steer package del --output: {takes: choice, choices: [text, json], default: text}
-steer package del --timeout: {takes: text, default: 5m}
+steer package del --timeout: {takes: duration, default: 5m}
 steer package del --wait: {takes: nothing}
 steer package del --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package del -o: {takes: choice, choices: [text, json], default: text}
@@ -1459,7 +1465,7 @@ steer package delete --ignore-not-found: {takes: nothing}
 steer package delete --keep-history: {takes: nothing}
 steer package delete --no-hooks: {takes: nothing}
 steer package delete --output: {takes: choice, choices: [text, json], default: text}
-steer package delete --timeout: {takes: text, default: 5m}
+steer package delete --timeout: {takes: duration, default: 5m}
 steer package delete --wait: {takes: nothing}
 steer package delete --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package delete -o: {takes: choice, choices: [text, json], default: text}
@@ -1544,7 +1550,7 @@ steer package install --description: {takes: text}
 steer package install --devel: {takes: nothing}
 steer package install --disable-openapi-validation: {takes: nothing}
 steer package install --dry-run: {takes: nothing}
-steer package install --dry-run-strategy: {takes: choice, choices: [none, client, server]}
+steer package install --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package install --enable-dns: {takes: nothing}
 steer package install --force: {takes: nothing}
 steer package install --force-conflicts: {takes: nothing}
@@ -1575,7 +1581,7 @@ steer package install --set-string: {takes: text, repeatable: true}
 steer package install --skip-crds: {takes: nothing}
 steer package install --skip-schema-validation: {takes: nothing}
 steer package install --take-ownership: {takes: nothing}
-steer package install --timeout: {takes: text, default: 5m}
+steer package install --timeout: {takes: duration, default: 5m}
 steer package install --username: {takes: text}
 steer package install --values: {takes: text, repeatable: true}
 steer package install --verify: {takes: nothing}
@@ -1648,7 +1654,7 @@ steer package repo rm <1>: {takes: text, required: true}
 steer package rollback: {does: command}
 steer package rollback --cleanup-on-fail: {takes: nothing}
 steer package rollback --dry-run: {takes: nothing}
-steer package rollback --dry-run-strategy: {takes: choice, choices: [none, client, server]}
+steer package rollback --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package rollback --force: {takes: nothing}
 steer package rollback --force-conflicts: {takes: nothing}
 steer package rollback --force-replace: {takes: nothing}
@@ -1656,7 +1662,7 @@ steer package rollback --history-max: {takes: integer range, default: 10}
 steer package rollback --no-hooks: {takes: nothing}
 steer package rollback --output: {takes: choice, choices: [text, json], default: text}
 steer package rollback --server-side: {takes: choice, choices: ['true', 'false', auto], default: auto}
-steer package rollback --timeout: {takes: text, default: 5m}
+steer package rollback --timeout: {takes: duration, default: 5m}
 steer package rollback --wait: {takes: nothing}
 steer package rollback --wait-for-jobs: {takes: nothing}
 steer package rollback --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
@@ -1727,7 +1733,7 @@ steer package test: {does: command}
 steer package test --filter: {takes: text, repeatable: true}
 steer package test --logs: {takes: nothing}
 steer package test --output: {takes: choice, choices: [text, json], default: text}
-steer package test --timeout: {takes: text, default: 5m}
+steer package test --timeout: {takes: duration, default: 5m}
 steer package test -o: {takes: choice, choices: [text, json], default: text}
 steer package test <1>: {takes: text, required: true}
 steer package un: {does: command}
@@ -1738,7 +1744,7 @@ steer package un --ignore-not-found: {takes: nothing}
 steer package un --keep-history: {takes: nothing}
 steer package un --no-hooks: {takes: nothing}
 steer package un --output: {takes: choice, choices: [text, json], default: text}
-steer package un --timeout: {takes: text, default: 5m}
+steer package un --timeout: {takes: duration, default: 5m}
 steer package un --wait: {takes: nothing}
 steer package un --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package un -o: {takes: choice, choices: [text, json], default: text}
@@ -1751,7 +1757,7 @@ steer package uninstall --ignore-not-found: {takes: nothing}
 steer package uninstall --keep-history: {takes: nothing}
 steer package uninstall --no-hooks: {takes: nothing}
 steer package uninstall --output: {takes: choice, choices: [text, json], default: text}
-steer package uninstall --timeout: {takes: text, default: 5m}
+steer package uninstall --timeout: {takes: duration, default: 5m}
 steer package uninstall --wait: {takes: nothing}
 steer package uninstall --wait-strategy: {takes: choice, choices: [watcher, legacy, hookOnly]}
 steer package uninstall -o: {takes: choice, choices: [text, json], default: text}
@@ -1767,7 +1773,7 @@ steer package upgrade --description: {takes: text}
 steer package upgrade --devel: {takes: nothing}
 steer package upgrade --disable-openapi-validation: {takes: nothing}
 steer package upgrade --dry-run: {takes: nothing}
-steer package upgrade --dry-run-strategy: {takes: choice, choices: [none, client, server]}
+steer package upgrade --dry-run-strategy: {takes: choice, choices: [none, server, client]}
 steer package upgrade --enable-dns: {takes: nothing}
 steer package upgrade --force: {takes: nothing}
 steer package upgrade --force-conflicts: {takes: nothing}
@@ -1802,7 +1808,7 @@ steer package upgrade --set-string: {takes: text, repeatable: true}
 steer package upgrade --skip-crds: {takes: nothing}
 steer package upgrade --skip-schema-validation: {takes: nothing}
 steer package upgrade --take-ownership: {takes: nothing}
-steer package upgrade --timeout: {takes: text, default: 5m}
+steer package upgrade --timeout: {takes: duration, default: 5m}
 steer package upgrade --username: {takes: text}
 steer package upgrade --values: {takes: text, repeatable: true}
 steer package upgrade --verify: {takes: nothing}
@@ -1817,7 +1823,7 @@ steer package upgrade -o: {takes: choice, choices: [text, json], default: text}
 steer package upgrade <1>: {takes: text, required: true}
 steer package upgrade <2>: {takes: text, required: true}
 steer patch: {does: command}
-steer patch --dry-run: {takes: choice, choices: [none, server], default: none}
+steer patch --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer patch --field-manager: {takes: text, default: steer-patch}
 steer patch --filename: {takes: text, repeatable: true}
 steer patch --kustomize: {takes: text}
@@ -1837,11 +1843,11 @@ steer patch <1>: {takes: text, values: -1}
 steer policy: {does: group}
 steer policy apply: {does: command}
 steer policy apply --dry-run: {takes: nothing}
-steer policy apply --memory: {takes: integer, default: 256}
+steer policy apply --memory: {takes: size, default: 256}
 steer policy apply --name: {takes: text}
-steer policy apply --output: {takes: choice, choices: [text, json], default: text}
-steer policy apply --timeout: {takes: float, default: 1.0}
-steer policy apply -o: {takes: choice, choices: [text, json], default: text}
+steer policy apply --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer policy apply --timeout: {takes: duration, default: 1.0}
+steer policy apply -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer policy apply <1>: {takes: file, required: true}
 steer port-forward: {does: command}
 steer port-forward --address: {takes: text, default: localhost}
@@ -1853,7 +1859,7 @@ steer replace --dry-run: {takes: choice, choices: [none, server, client], defaul
 steer replace --field-manager: {takes: text, default: steer-replace}
 steer replace --filename: {takes: text, repeatable: true}
 steer replace --force: {takes: nothing}
-steer replace --grace-period: {takes: integer}
+steer replace --grace-period: {takes: duration}
 steer replace --kustomize: {takes: text}
 steer replace --output: {takes: form}
 steer replace --recursive: {takes: nothing}
@@ -1873,9 +1879,9 @@ steer replay --output: {takes: choice, choices: [text, json], default: text}
 steer replay -o: {takes: choice, choices: [text, json], default: text}
 steer replay <1>: {takes: file, required: true}
 steer report: {does: command}
-steer report --output: {takes: choice, choices: [text, json], default: text}
+steer report --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer report --since: {takes: text}
-steer report -o: {takes: choice, choices: [text, json], default: text}
+steer report -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer report <1>: {takes: file, default: steersman-report.gz}
 steer rollout: {does: group}
 steer rollout history: {does: command}
@@ -2003,7 +2009,7 @@ steer scale: {does: command}
 steer scale --all: {takes: nothing}
 steer scale --all-namespaces: {takes: nothing}
 steer scale --current-replicas: {takes: integer, default: -1}
-steer scale --dry-run: {takes: choice, choices: [none, server], default: none}
+steer scale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer scale --field-manager: {takes: text, default: steer-scale}
 steer scale --field-selector: {takes: text}
 steer scale --filename: {takes: text, repeatable: true}
@@ -2071,7 +2077,7 @@ steer set image -l: {takes: text}
 steer set image -o: {takes: form}
 steer set image <1>: {takes: text, values: -1, required: true}
 steer set quota: {does: command}
-steer set quota --dry-run: {takes: choice, choices: [none, server], default: none}
+steer set quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set quota --field-manager: {takes: text, default: steer-set}
 steer set quota --hard: {takes: text, required: true}
 steer set quota --output: {takes: form}
@@ -2168,16 +2174,16 @@ steer token: {does: group}
 steer token create: {does: command}
 steer token create --control: {takes: nothing}
 steer token create --description: {takes: text}
-steer token create --output: {takes: choice, choices: [text, json], default: text}
-steer token create --ttl: {takes: text, default: 24h}
+steer token create --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer token create --ttl: {takes: duration, default: 24h}
 steer token create --uses: {takes: integer}
-steer token create -o: {takes: choice, choices: [text, json], default: text}
+steer token create -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer token list: {does: command}
-steer token list --output: {takes: choice, choices: [text, json], default: text}
-steer token list -o: {takes: choice, choices: [text, json], default: text}
+steer token list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer token list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer token revoke: {does: command}
-steer token revoke --output: {takes: choice, choices: [text, json], default: text}
-steer token revoke -o: {takes: choice, choices: [text, json], default: text}
+steer token revoke --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer token revoke -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer token revoke <1>: {takes: text, required: true}
 steer top: {does: group}
 steer top node: {does: command}
@@ -2213,26 +2219,26 @@ steer top pods -A: {takes: nothing}
 steer top pods -l: {takes: text}
 steer top pods <1>: {takes: text}
 steer trace: {does: command}
-steer trace --output: {takes: choice, choices: [text, json], default: text}
-steer trace -o: {takes: choice, choices: [text, json], default: text}
+steer trace --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer trace -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer trace <1>: {takes: text, values: -1}
 steer ui: {does: command}
 steer ui --no-open: {takes: nothing, default: true}
 steer ui --open: {takes: nothing, default: true}
-steer ui --output: {takes: choice, choices: [json]}
+steer ui --output: {takes: choice, choices: [text, json]}
 steer ui --port: {takes: integer range}
 steer ui --read-only: {takes: nothing}
-steer ui -o: {takes: choice, choices: [json]}
+steer ui -o: {takes: choice, choices: [text, json]}
 steer uncordon: {does: command}
 steer uncordon --selector: {takes: text}
 steer uncordon -l: {takes: text}
 steer uncordon <1>: {takes: text, values: -1}
 steer undo: {does: command}
 steer undo --dry-run: {takes: nothing}
-steer undo --output: {takes: choice, choices: [text, json], default: text}
+steer undo --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer undo --partial: {takes: nothing}
 steer undo --yes: {takes: nothing}
-steer undo -o: {takes: choice, choices: [text, json], default: text}
+steer undo -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer undo -y: {takes: nothing}
 steer undo <1>: {takes: text, values: -1}
 steer user: {does: group}
@@ -2241,69 +2247,69 @@ steer user add --cluster-wide: {takes: nothing}
 steer user add --file: {takes: file}
 steer user add --group: {takes: text, repeatable: true}
 steer user add --no-certificate: {takes: nothing}
-steer user add --output: {takes: choice, choices: [yaml, json], default: yaml}
+steer user add --output: {takes: choice, choices: [json, yaml], default: yaml}
 steer user add --role: {takes: text, repeatable: true}
 steer user add --server: {takes: text}
 steer user add --ttl: {takes: duration}
-steer user add -o: {takes: choice, choices: [yaml, json], default: yaml}
+steer user add -o: {takes: choice, choices: [json, yaml], default: yaml}
 steer user add <1>: {takes: text, required: true}
 steer user list: {does: command}
-steer user list --output: {takes: choice, choices: [text, json], default: text}
-steer user list -o: {takes: choice, choices: [text, json], default: text}
+steer user list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer user list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer user revoke: {does: command}
 steer user revoke --certificate: {takes: file}
 steer user revoke --keep: {takes: file}
-steer user revoke --output: {takes: choice, choices: [text, json], default: text}
-steer user revoke -o: {takes: choice, choices: [text, json], default: text}
+steer user revoke --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer user revoke -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer user revoke <1>: {takes: text, required: true}
 steer version: {does: command}
 steer version --client: {takes: nothing}
-steer version --output: {takes: choice, choices: [text, json], default: text}
-steer version -o: {takes: choice, choices: [text, json], default: text}
+steer version --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer version -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume: {does: group}
 steer volume accept-loss: {does: command}
-steer volume accept-loss --output: {takes: choice, choices: [text, json], default: text}
+steer volume accept-loss --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume accept-loss --to: {takes: text}
-steer volume accept-loss -o: {takes: choice, choices: [text, json], default: text}
+steer volume accept-loss -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume accept-loss <1>: {takes: text, required: true}
 steer volume adopt: {does: command}
 steer volume adopt --claim: {takes: text}
 steer volume adopt --node: {takes: text}
-steer volume adopt --output: {takes: choice, choices: [text, json], default: text}
+steer volume adopt --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume adopt --size: {takes: text}
-steer volume adopt -o: {takes: choice, choices: [text, json], default: text}
+steer volume adopt -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume adopt <1>: {takes: text, required: true}
 steer volume check-removal: {does: command}
-steer volume check-removal --output: {takes: choice, choices: [text, json], default: text}
+steer volume check-removal --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume check-removal --override-hint: {takes: text, default: the flag that deletes volumes}
-steer volume check-removal -o: {takes: choice, choices: [text, json], default: text}
+steer volume check-removal -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume check-removal <1>: {takes: text, required: true}
 steer volume delete: {does: command}
 steer volume delete --node: {takes: text}
-steer volume delete --output: {takes: choice, choices: [text, json], default: text}
+steer volume delete --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume delete --yes: {takes: nothing}
-steer volume delete -o: {takes: choice, choices: [text, json], default: text}
+steer volume delete -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume delete -y: {takes: nothing}
 steer volume delete <1>: {takes: text, required: true}
 steer volume list: {does: command}
 steer volume list --node: {takes: text}
-steer volume list --output: {takes: choice, choices: [text, json], default: text}
-steer volume list -o: {takes: choice, choices: [text, json], default: text}
+steer volume list --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer volume list -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume move: {does: command}
 steer volume move --from: {takes: text}
-steer volume move --output: {takes: choice, choices: [text, json], default: text}
+steer volume move --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume move --to: {takes: text}
-steer volume move -o: {takes: choice, choices: [text, json], default: text}
+steer volume move -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume move <1>: {takes: text, values: -1}
 steer volume restore: {does: command}
 steer volume restore --claim: {takes: text}
-steer volume restore --output: {takes: choice, choices: [text, json], default: text}
-steer volume restore -o: {takes: choice, choices: [text, json], default: text}
+steer volume restore --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer volume restore -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume restore <1>: {takes: text, required: true}
 steer volume trash: {does: command}
-steer volume trash --output: {takes: choice, choices: [text, json], default: text}
+steer volume trash --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume trash --period: {takes: text}
-steer volume trash -o: {takes: choice, choices: [text, json], default: text}
+steer volume trash -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer wait: {does: command}
 steer wait --all: {takes: nothing}
 steer wait --all-namespaces: {takes: nothing}
@@ -2313,7 +2319,7 @@ steer wait --for: {takes: text, required: true}
 steer wait --kustomize: {takes: text}
 steer wait --recursive: {takes: nothing}
 steer wait --selector: {takes: text}
-steer wait --timeout: {takes: text, default: 30s}
+steer wait --timeout: {takes: duration, default: 30s}
 steer wait -A: {takes: nothing}
 steer wait -R: {takes: nothing}
 steer wait -f: {takes: text, repeatable: true}
@@ -2321,8 +2327,8 @@ steer wait -k: {takes: text}
 steer wait -l: {takes: text}
 steer wait <1>: {takes: text, values: -1}
 steer whatif: {does: group}
-steer whatif --output: {takes: choice, choices: [text, json], default: text}
-steer whatif -o: {takes: choice, choices: [text, json], default: text}
+steer whatif --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer whatif -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer whatif annotate: {does: command}
 steer whatif annotate --all: {takes: nothing}
 steer whatif annotate --all-namespaces: {takes: nothing}
@@ -2363,7 +2369,7 @@ steer whatif apply -k: {takes: text}
 steer whatif apply -l: {takes: text}
 steer whatif apply -o: {takes: form}
 steer whatif apply edit-last-applied: {does: command}
-steer whatif apply edit-last-applied --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif apply edit-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif apply edit-last-applied --field-manager: {takes: text, default: steer-apply}
 steer whatif apply edit-last-applied --output: {takes: form}
 steer whatif apply edit-last-applied --show-managed-fields: {takes: nothing}
@@ -2371,7 +2377,7 @@ steer whatif apply edit-last-applied -o: {takes: form}
 steer whatif apply edit-last-applied <1>: {takes: text, values: -1, required: true}
 steer whatif apply set-last-applied: {does: command}
 steer whatif apply set-last-applied --create-annotation: {takes: nothing}
-steer whatif apply set-last-applied --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif apply set-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif apply set-last-applied --field-manager: {takes: text, default: steer-apply}
 steer whatif apply set-last-applied --filename: {takes: text, repeatable: true}
 steer whatif apply set-last-applied --kustomize: {takes: text}
@@ -2808,11 +2814,11 @@ steer whatif delete: {does: command}
 steer whatif delete --all: {takes: nothing}
 steer whatif delete --all-namespaces: {takes: nothing}
 steer whatif delete --cascade: {takes: text, default: background}
-steer whatif delete --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif delete --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif delete --field-selector: {takes: text}
 steer whatif delete --filename: {takes: text, repeatable: true}
 steer whatif delete --force: {takes: nothing}
-steer whatif delete --grace-period: {takes: integer}
+steer whatif delete --grace-period: {takes: duration}
 steer whatif delete --ignore-not-found: {takes: nothing}
 steer whatif delete --kustomize: {takes: text}
 steer whatif delete --no-wait: {takes: nothing, default: true}
@@ -2833,7 +2839,7 @@ steer whatif drain: {does: command}
 steer whatif drain --delete-emptydir-data: {takes: nothing}
 steer whatif drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif drain --force: {takes: nothing}
-steer whatif drain --grace-period: {takes: integer, default: -1}
+steer whatif drain --grace-period: {takes: duration, default: -1}
 steer whatif drain --ignore-daemonsets: {takes: nothing}
 steer whatif drain --pod-selector: {takes: text}
 steer whatif drain --selector: {takes: text}
@@ -2892,7 +2898,7 @@ steer whatif label -l: {takes: text}
 steer whatif label -o: {takes: form}
 steer whatif label <1>: {takes: text, values: -1}
 steer whatif patch: {does: command}
-steer whatif patch --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif patch --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif patch --field-manager: {takes: text, default: steer-patch}
 steer whatif patch --filename: {takes: text, repeatable: true}
 steer whatif patch --kustomize: {takes: text}
@@ -2915,7 +2921,7 @@ steer whatif replace --dry-run: {takes: choice, choices: [none, server, client],
 steer whatif replace --field-manager: {takes: text, default: steer-replace}
 steer whatif replace --filename: {takes: text, repeatable: true}
 steer whatif replace --force: {takes: nothing}
-steer whatif replace --grace-period: {takes: integer}
+steer whatif replace --grace-period: {takes: duration}
 steer whatif replace --kustomize: {takes: text}
 steer whatif replace --output: {takes: form}
 steer whatif replace --recursive: {takes: nothing}
@@ -3023,7 +3029,7 @@ steer whatif scale: {does: command}
 steer whatif scale --all: {takes: nothing}
 steer whatif scale --all-namespaces: {takes: nothing}
 steer whatif scale --current-replicas: {takes: integer, default: -1}
-steer whatif scale --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif scale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif scale --field-manager: {takes: text, default: steer-scale}
 steer whatif scale --field-selector: {takes: text}
 steer whatif scale --filename: {takes: text, repeatable: true}
@@ -3091,7 +3097,7 @@ steer whatif set image -l: {takes: text}
 steer whatif set image -o: {takes: form}
 steer whatif set image <1>: {takes: text, values: -1, required: true}
 steer whatif set quota: {does: command}
-steer whatif set quota --dry-run: {takes: choice, choices: [none, server], default: none}
+steer whatif set quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set quota --field-manager: {takes: text, default: steer-set}
 steer whatif set quota --hard: {takes: text, required: true}
 steer whatif set quota --output: {takes: form}
@@ -3194,14 +3200,14 @@ steer why --filename: {takes: text, repeatable: true}
 steer why --fix: {takes: nothing}
 steer why --from: {takes: text}
 steer why --kustomize: {takes: text}
-steer why --output: {takes: choice, choices: [text, json], default: text}
+steer why --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer why --recursive: {takes: nothing}
 steer why --since: {takes: text}
 steer why --yes: {takes: nothing}
 steer why -R: {takes: nothing}
 steer why -f: {takes: text, repeatable: true}
 steer why -k: {takes: text}
-steer why -o: {takes: choice, choices: [text, json], default: text}
+steer why -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer why -y: {takes: nothing}
 steer why <1>: {takes: text, values: -1}
 steer-control: {does: group}

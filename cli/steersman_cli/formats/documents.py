@@ -12,13 +12,12 @@ from typing import Any, Final
 
 import click
 import msgspec
-import yaml
 
-from steersman import goyaml
 from steersman.texts import read_text
 from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_rows
 from steersman_cli.framework.session import label_of
+from steersman_cli.framework.yamltext import yaml_text
 
 Document = dict[str, Any]
 PLAIN: Final = ("json", "name", "yaml")
@@ -139,32 +138,3 @@ def _render_template(output: str, template: str, document: Document) -> str:
         raise click.ClickException(
             f'error executing jsonpath "{template}": Error executing template: {error}'
         ) from None
-
-
-class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
-    """Writes YAML as Go does: multi-line strings as blocks, and double quotes for strings that look like other types."""
-
-    def ignore_aliases(self, _data: Any) -> bool:
-        return True
-
-
-def _represent_string(dumper: Any, value: str) -> Any:
-    style = None
-    if "\n" in value:
-        style = "|"
-    elif (
-        not isinstance(goyaml.plain(value), str) or dumper.resolve(yaml.ScalarNode, value, (True, False)) not in _TEXTS
-    ):
-        style = '"'
-    return dumper.represent_scalar(_STRING, value, style=style)
-
-
-_STRING: Final = "tag:yaml.org,2002:str"
-# The tags of text. The second is for characters that are special only at a string's start.
-_TEXTS: Final = (_STRING, "tag:yaml.org,2002:yaml")
-_Dumper.add_representer(str, _represent_string)
-
-
-def yaml_text(document: Any) -> str:
-    """The document as YAML, keys sorted as kubectl sorts them."""
-    return str(yaml.dump(document, Dumper=_Dumper, sort_keys=True, width=2**31 - 1, allow_unicode=True))

@@ -5,10 +5,13 @@ get pods -n x -o=yaml --watch=false      ->      -n x get pods -o yaml
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
 import click
+
+from steersman_cli.framework.options import DRY_RUN_MODES
 
 # Options of `steer` itself, all with a value.
 GLOBAL: Final = (
@@ -91,22 +94,46 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
     command: click.Command = group
     options: dict[str, click.Option] = {}
     normalized: list[str] = []
-    for i, word in enumerate(words):
-        if word == "--":
-            return [*normalized, *words[i:]]
+    postponed: list[str] = []  # in `create --dry-run -o yaml job`, the flags are meant for `job`
+    remaining = deque(words)
+    while remaining and remaining[0] != "--":
+        word = remaining.popleft()
+        name = word.partition("=")[0]
+        if name in options:
+            is_early = isinstance(command, click.Group) and options[name].name in ("dry_run", "output")
+            if name == "--dry-run" and "--dry-run-strategy" not in options:  # `package` has Helm's syntax
+                option_words = _dry_run_words(options[name], word, remaining)
+            else:
+                option_words = _option_words(options[name], word, remaining)
+            (postponed if is_early else normalized).extend(option_words)
+            continue
+        normalized.append(word)
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
-            for option in command.params:
-                if isinstance(option, click.Option):
-                    options |= dict.fromkeys(option.opts, option)
-        name, equals, value = word.partition("=")
-        known = options.get(name)
-        if known is None or not equals:
-            normalized.append(word)
-        elif known.is_flag and value in ("true", "false"):
-            normalized += [name] if value == "true" else known.secondary_opts[:1]
-        elif name.startswith("--"):
-            normalized.append(word)
-        else:
-            normalized += [name, value]
-    return normalized
+            options |= {name: each for each in command.params if isinstance(each, click.Option) for name in each.opts}
+            if not isinstance(command, click.Group):
+                normalized += postponed
+                postponed = []
+    return [*normalized, *postponed, *remaining]
+
+
+def _option_words(option: click.Option, word: str, remaining: deque[str]) -> list[str]:
+    """Rewrite one option. A separate value is taken from the `remaining` words."""
+    name, equals, value = word.partition("=")
+    if not equals:
+        has_value = not option.is_flag and name != "--server-side"  # in Helm, its value is optional
+        return [word, remaining.popleft()] if has_value and remaining else [word]
+    if option.is_flag and value in ("true", "false"):
+        return [name] if value == "true" else option.secondary_opts[:1]
+    return [word] if name.startswith("--") else [name, value]
+
+
+def _dry_run_words(option: click.Option, word: str, remaining: deque[str]) -> list[str]:
+    """Rewrite any spelling of `--dry-run` as the one that a command declares."""
+    value = word.removeprefix("--dry-run")
+    if not (value or option.is_flag) and remaining and remaining[0] in DRY_RUN_MODES:
+        return [word, remaining.popleft()]
+    mode = {"": "client", "=true": "client", "=false": "none"}.get(value, value[1:])
+    if option.is_flag and mode in DRY_RUN_MODES:
+        return [] if mode == "none" else ["--dry-run"]
+    return [f"--dry-run={mode}"]

@@ -3,16 +3,38 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 import click
 
-
-def is_confirmed(question: str) -> bool:
-    """Ask a question in the terminal. Without a terminal the answer is no, so that piped input never confirms."""
-    return sys.stdin is not None and sys.stdin.isatty() and click.confirm(question, err=True)
+from steersman_cli.framework.options import F, RenamedOption
 
 
-def confirm(question: str, *, yes: bool) -> None:
-    """End the command with an error unless the user passed `--yes`, or agrees in the terminal."""
-    if not (yes or is_confirmed(question)):
-        raise click.ClickException("nothing was changed: confirm in a terminal, or add --yes")
+def yes_option(text: str = "Do not ask for confirmation.", former: Sequence[str] = ()) -> Callable[[F], F]:
+    return click.option("-y", "--yes", cls=RenamedOption, former=former, is_flag=True, help=text)
+
+
+def has_terminal() -> bool:
+    return sys.stdin is not None and sys.stdin.isatty()
+
+
+def ask(question: str, flags: str = "--yes", *, piped: bool = False, default: bool = False) -> bool:
+    """Return the user's answer. If nobody can answer, fail and name the `flags` that replace the question.
+
+    `piped` accepts an answer from a pipe, for commands that were released that way. `default` is the meaning of Enter,
+    and must be False if data could be lost.
+    """
+    if has_terminal():
+        return click.confirm(question, default, err=True)
+    if piped:
+        with suppress(click.Abort):  # the input has ended
+            return click.confirm(question, default, err=True)
+    click.echo("" if piped else question, err=True)
+    raise click.ClickException(f"nothing was changed: confirm in a terminal, or pass {flags}")
+
+
+def confirm(question: str, *, yes: bool, piped: bool = False, default: bool = False) -> None:
+    """End the command with an error unless the user passed `--yes`, or agrees."""
+    if not (yes or ask(question, piped=piped, default=default)):
+        raise click.ClickException("nothing was changed")

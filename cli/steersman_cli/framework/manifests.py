@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -16,6 +16,7 @@ from steersman.client import AsyncClient
 from steersman.manifests import flattened, parsed_text
 from steersman.texts import SIZE_LIMIT, decoded, read_text
 from steersman_cli.framework.kustomize import Kustomization
+from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target
 
@@ -23,7 +24,6 @@ SUFFIXES: Final = (".yaml", ".yml", ".json")
 KUSTOMIZE: Final = "kustomize.config.k8s.io/"
 URL_TIMEOUT_S: Final = 30.0  # how long the server of a manifest URL may take to answer
 INSTALL_CRDS_HINT: Final = "\nensure CRDs are installed first"
-F = TypeVar("F", bound=Callable[..., Any])
 recursive_option = click.option(
     "-R", "--recursive", is_flag=True, help="Process the directory given with -f recursively."
 )

@@ -1,13 +1,51 @@
-"""Options and types of values that several commands share."""
+"""Options that several commands share."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, TypeVar
+from collections.abc import Callable, Sequence
+from functools import reduce
+from typing import Any, Final, TypeVar
 
 import click
 
 F = TypeVar("F", bound=Callable[..., Any])
+DRY_RUN_MODES: Final = ("none", "server", "client")
+container_option = click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+
+
+class RenamedOption(click.Option):
+    """An option whose `former` names keep working, but are not shown in the help."""
+
+    def __init__(self, names: Sequence[str], former: Sequence[str] = (), **settings: Any) -> None:
+        super().__init__([*names, *former], **settings)
+        self.shown = click.Option(names, **settings)
+
+    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
+        return self.shown.get_help_record(ctx)
+
+
+def option_group(*options: Callable[[F], F]) -> Callable[[F], F]:
+    """Several options as one decorator."""
+    return lambda command: reduce(lambda decorated, option: option(decorated), reversed(options), command)
+
+
+def dry_run_flag(text: str) -> Callable[[F], F]:
+    """Add `--dry-run` to a command that has one kind of preview. `arguments.py` lets it take the `DRY_RUN_MODES`."""
+    return click.option("--dry-run", is_flag=True, help=text)
+
+
+def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
+    """Add kubectl's `--dry-run=MODE`. Set `client` if the command can compute its result without the server."""
+    return click.option(
+        "--dry-run",
+        type=click.Choice(DRY_RUN_MODES),
+        default="none",
+        callback=lambda _context, _option, mode: "server" if mode == "client" and not client else mode,
+        help="With server, send the request without persisting it. With client or no value, "
+        + ("only print the result." if client else "do the same."),
+    )
 
 
 def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:

@@ -7,11 +7,13 @@ through `printable`. Logs, exec streams and machine-readable formats do not.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final
 
 import click
 
+from steersman_cli.framework.options import F
+from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.terminal import CELL_ESCAPES, printable
 
 
@@ -55,13 +57,33 @@ def print_rows(rows: Sequence[Sequence[str]], widths: list[int] | None = None) -
         click.echo(line)
 
 
-format_option = click.option(
-    "-o", "--output", type=click.Choice(["text", "json"]), default="text", show_default=True, help="Output format."
-)
+def formats_option(*formats: str, default: str | None = "text") -> Callable[[F], F]:
+    """Add `-o` with these formats. Most commands use `format_option`."""
+    return click.option(
+        "-o", "--output", type=click.Choice(formats), default=default, show_default=True, help="Output format."
+    )
 
 
-def print_json(document: Any) -> None:
-    click.echo(json.dumps(document, indent=2))
+DATA_FORMATS: Final = ("json", "yaml")
+format_option = formats_option("text", *DATA_FORMATS)
+yaml_option = formats_option(*DATA_FORMATS, default="yaml")
+json_option = formats_option("text", "json")  # for streams of JSON lines, and where Helm prints the YAML
+headers_option = click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+
+
+def print_data(output: str, document: Any) -> None:
+    """Print a document in one of the `DATA_FORMATS`."""
+    text = json.dumps(document, indent=2) + "\n"
+    click.echo(yaml_text(json.loads(text), sort_keys=False) if output == "yaml" else text, nl=False)
+
+
+def print_outcome(output: str, document: Any, *lines: str) -> None:
+    """Print a command's result: the document for programs, or the lines for people."""
+    if output in DATA_FORMATS:
+        print_data(output, document)
+    else:
+        for line in lines:
+            print_line(line)
 
 
 def print_line(text: str, *, err: bool = False) -> None:
@@ -72,3 +94,7 @@ def print_line(text: str, *, err: bool = False) -> None:
 def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
         click.secho(f"Warning: {printable(warning)}", err=True, fg="yellow")
+
+
+def print_json(document: Any) -> None:
+    print_data("json", document)

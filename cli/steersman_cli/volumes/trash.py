@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
@@ -14,7 +13,7 @@ from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import Volume, list_trash
 from steersman_cli.volumes.recovery import CLAIMS, Document, VolumeError, get_or_none, matching, suggestion, until
-from steersman_common.durations import parse_duration
+from steersman_common.durations import days_as_hours, parse_duration
 from steersman_common.shell import shell_command
 from steersman_common.trash import (
     ERASING,
@@ -186,10 +185,7 @@ async def erase(client: AsyncClient, volume: Volume) -> None:
 
 async def set_period(client: AsyncClient, period: str) -> None:
     """Set how long the cluster keeps deleted volumes in the trash. Raises ApiError, VolumeError."""
-    # The annotation has Go's syntax, which lacks days.
-    in_hours = re.sub(
-        r"^(\d+(?:\.\d+)?)d(?:(\d+)h)?", lambda days: f"{float(days[1]) * 24 + int(days[2] or 0):g}h", period
-    )
+    in_hours = days_as_hours(period)
     try:
         period = in_hours if parse_duration(in_hours) else "0"
     except ValueError:

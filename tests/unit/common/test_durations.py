@@ -3,7 +3,7 @@
 import pytest
 
 from control.config import parse_seconds
-from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.units import DURATION
 from steersman_common.durations import go_duration, parse_duration
 
 
@@ -11,11 +11,11 @@ from steersman_common.durations import go_duration, parse_duration
     ("text", "seconds"), [("0", 0), ("500ms", 0.5), ("1.5s", 1.5), (".5m", 30), ("1h30m", 5400), ("+2m", 120)]
 )
 def test_the_client_and_the_member_accept_what_go_accepts(text, seconds):
-    assert parse_duration(text) == seconds_of(text) == parse_seconds("--node-lease", text) == seconds
+    assert parse_duration(text) == DURATION(text) == parse_seconds("--node-lease", text) == seconds
 
 
 def test_a_number_needs_no_unit_only_where_there_is_a_default():
-    assert (seconds_of("90"), seconds_of("1m30"), parse_seconds("--node-lease", "2.5")) == (90, 90, 2.5)
+    assert (DURATION("90"), seconds_of("1m30"), parse_seconds("--node-lease", "2.5")) == (90, 90, 2.5)
     with pytest.raises(ValueError, match="not a duration"):
         parse_duration("90")
 

@@ -9,8 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from lab import cluster, startup
-from lab.commands import lab, labs
+from lab.commands import lab
 from lab.topology import Topology
+from steersman_cli.framework import confirmation
 
 
 @pytest.fixture
@@ -62,6 +63,6 @@ def test_in_a_terminal_a_lab_that_was_not_named_is_deleted_only_after_a_yes(monk
     monkeypatch.setattr(cluster, "check_root", lambda: None)
     monkeypatch.setattr(cluster, "volumes", lambda _: [])
     monkeypatch.setattr(cluster, "down", lambda name, _: names.append(name))
-    monkeypatch.setattr(labs, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
+    monkeypatch.setattr(confirmation, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
     CliRunner().invoke(lab, ["down", *flags], input="\n")
     assert names == ["lab"] * deleted

@@ -106,6 +106,8 @@ def test_a_cluster_of_machines_comes_grows_shrinks_and_goes(home: Path) -> None:
     result = run("delete", "second", answer="n\n")
     assert result.exit_code == 1
     assert "[second] in [vagrant]" in result.output
+    assert run("delete", "second", answer="\n").exit_code == 1
+    assert "nothing was changed" in run("resize", "first", "--num-nodes=1", "--delete-volumes", answer="\n").output
     assert "second" in clusters.names()
     assert run("delete", "second", answer="Y\n").exit_code == 0
     assert run("delete", "--quiet", "first").exit_code == 0
@@ -212,7 +214,7 @@ def test_misuse_is_reported_in_a_sentence(
     assert list(config.read(home / "config.yaml")["clusters"]) == ["own"]
 
 
-def test_a_script_that_does_not_say_quiet_changes_nothing(home: Path) -> None:
+def test_a_script_that_does_not_say_yes_changes_nothing(home: Path) -> None:
     clusters.create("vms", "vagrant", 1, 1, ignore)
     refused = subprocess.run(
         [Path(sys.executable).with_name("steer"), "cluster", "delete", "vms"],
@@ -222,5 +224,5 @@ def test_a_script_that_does_not_say_quiet_changes_nothing(home: Path) -> None:
         check=False,
     )
     assert refused.returncode == 1
-    assert "--quiet" in refused.stderr
+    assert "--yes" in refused.stderr
     assert "vms" in clusters.names()

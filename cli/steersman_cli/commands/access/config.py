@@ -11,10 +11,10 @@ from dataclasses import replace
 import click
 
 from steersman import config as configuration
-from steersman_cli.formats.documents import yaml_text
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import print_line, print_rows
+from steersman_cli.framework.output import formats_option, headers_option, print_line, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.yamltext import yaml_text
 
 
 @click.group(cls=LazyGroup)
@@ -55,8 +55,8 @@ def current_context(session: Session) -> None:
 
 
 @config.command()
-@click.option("-o", "--output", type=click.Choice(["name"]), help="Output format.")
-@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@formats_option("name", default=None)
+@headers_option
 @click.pass_obj
 def get_contexts(session: Session, output: str | None, no_headers: bool) -> None:
     """List the contexts. Each context is a configured cluster.

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import click
-import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig as kube
+from steersman_cli.framework.output import print_data, yaml_option
 from steersman_cli.framework.session import Session
 
 
@@ -26,7 +25,7 @@ from steersman_cli.framework.session import Session
 @click.option(
     "--server", default="", metavar="URL", help="URL of the API server, if it differs from the configured one."
 )
-@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Output format.")
+@yaml_option
 @click.pass_obj
 def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, output: str) -> None:
     """Print or write a kubeconfig for kubectl, Helm and client libraries.
@@ -45,9 +44,7 @@ def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, ou
     if session.namespace:
         document["contexts"][0]["context"]["namespace"] = session.namespace
     if not merge and path is None:
-        click.echo(
-            json.dumps(document, indent=2) if output == "json" else yaml.safe_dump(document, sort_keys=False).rstrip()
-        )
+        print_data(output, document)
         return
     target = path or kube.default_path()
     if merge:

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Final
 
 import click
-import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig
@@ -17,10 +16,18 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_rows,
+    print_warnings,
+    yaml_option,
+)
 from steersman_cli.framework.session import Document, Session, label_of
+from steersman_cli.framework.units import duration_option
 
 RBAC: Final = "rbac.authorization.k8s.io"
 MANAGED_BY: Final = {"app.kubernetes.io/managed-by": "steer-user"}  # the label of bindings that `revoke` deletes
@@ -43,7 +50,7 @@ def user() -> None:
 @click.option("--role", "roles", multiple=True, help="ClusterRole or Role to grant in --namespace. Can be repeated.")
 @click.option("--cluster-wide", is_flag=True, help="Grant the roles in the whole cluster instead of one namespace.")
 @click.option("--group", "groups", multiple=True, help="Group to put in the certificate. Can be repeated.")
-@click.option("--ttl", type=DURATION, help="How long the certificate is valid, such as 8h.  [default: one year]")
+@duration_option("--ttl", text="How long the certificate is valid, such as 8h.  [default: one year]")
 @click.option("--no-certificate", is_flag=True, help="Issue no certificate, for a user who signs in with OIDC.")
 @click.option(
     "--file",
@@ -54,7 +61,7 @@ def user() -> None:
 @click.option(
     "--server", default="", metavar="URL", help="URL of the API server, if the user needs another than yours."
 )
-@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Output format.")
+@yaml_option
 @click.pass_obj
 def add(
     session: Session,
@@ -107,7 +114,7 @@ def add(
     issued, bindings, all_bindings = session.run(work)
     all_roles = list(dict.fromkeys(map(_role_of, [*bindings, *_granted(all_bindings, name, groups)])))
     if no_certificate and output == "json":
-        print_json({"name": name, "roles": all_roles})
+        print_data(output, {"name": name, "roles": all_roles})
     elif not no_certificate:
         cluster = configuration.load(session.config, session.cluster)
         content = kubeconfig.for_user(
@@ -115,11 +122,10 @@ def add(
         )
         if path is not None:
             kubeconfig.write(path, content)
-        if output == "json":
-            summary = {"name": name, "roles": all_roles, "expires": issued.expires, "file": str(path)}
-            print_json(content if path is None else summary)
-        elif path is None:
-            click.echo(yaml.safe_dump(content, sort_keys=False), nl=False)
+        if path is None:
+            print_data(output, content)
+        elif output == "json":
+            print_data(output, {"name": name, "roles": all_roles, "expires": issued.expires, "file": str(path)})
     until = f" until {issued.expires}" if issued.expires else ""
     click.echo(f"user/{name} added{until}, with roles: {', '.join(all_roles) or 'none'}", err=True)
 
@@ -153,8 +159,8 @@ def list_users(session: Session, output: str) -> None:
     records = {name: pb.User(name=name) for name in bound} | {record.name: record for record in recorded}
     now = rfc3339(SystemClock().now())
     users = [_summary(records[name], bindings, now) for name in sorted(records)]
-    if output == "json":
-        print_json({"users": users})
+    if output in DATA_FORMATS:
+        print_data(output, {"users": users})
         return
     rows = [["NAME", "STATUS", "EXPIRES", "GROUPS", "ROLES"]]
     for entry in users:
@@ -205,9 +211,9 @@ def revoke(session: Session, name: str, only: Path | None, keep: Path | None, ou
 
     deleted, warnings = session.run(work)
     print_warnings(warnings)
-    if output == "json":
+    if output in DATA_FORMATS:
         scope = "certificate" if only else "otherCertificates" if keep else "user"
-        print_json({"name": name, "revoked": scope, "deletedBindings": deleted})
+        print_data(output, {"name": name, "revoked": scope, "deletedBindings": deleted})
         return
     print_line(f"user/{name}{' certificate' if only else ' other certificates' if keep else ''} revoked")
     for label in deleted:

@@ -26,10 +26,19 @@ from steersman_cli.backup.create import Creator
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import label
 from steersman_cli.commands.admin.backupschedule import schedule
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.options import dry_run_flag, option_group
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+    print_warnings,
+)
 from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import format_size
@@ -46,7 +55,7 @@ _backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catal
 
 def repository_options(command: Command) -> Command:
     """Add the flags that `open_repository` takes, and --output."""
-    options = (
+    return option_group(
         click.option(
             "--repo",
             envvar="RESTIC_REPOSITORY",
@@ -66,10 +75,7 @@ def repository_options(command: Command) -> Command:
             help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
         ),
         format_option,
-    )
-    for option in reversed(options):
-        command = option(command)
-    return command
+    )(command)
 
 
 @contextmanager
@@ -145,12 +151,10 @@ backup.add_command(schedule)
 
 
 @backup.command()
-@click.option(
+@duration_option(
     "--max-freeze",
-    type=DURATION,
     default="5m",
-    show_default=True,
-    help="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
+    text="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
 )
 @repository_options
 @click.pass_obj
@@ -176,8 +180,8 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
             lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
         )
     _warn_of_gaps(manifest)
-    if output == "json":
-        print_json({**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added})
+    if output in DATA_FORMATS:
+        print_data(output, {**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added})
     else:
         contents = (
             f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"
@@ -197,8 +201,8 @@ def list_(output: str, **repository: Any) -> None:
     """
     with open_repository(**repository) as (restic, _):
         backups = catalog.list_backups(restic)
-    if output == "json":
-        print_json({"backups": msgspec.to_builtins(backups)})
+    if output in DATA_FORMATS:
+        print_data(output, {"backups": msgspec.to_builtins(backups)})
     elif backups:
         rows = [(b.id, b.cluster, b.time, b.status, str(b.volumes), format_size(b.size)) for b in backups]
         print_rows([("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE"), *rows])
@@ -223,14 +227,12 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
         damaged = catalog.verify(opened, progress)
     manifest = opened.manifest
     _warn_of_gaps(manifest)
-    if output == "json":
-        print_json(
-            {**msgspec.to_builtins(manifest), "status": manifest.status, "damaged": msgspec.to_builtins(damaged)}
-        )
-    else:
-        print_line(
-            f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
-        )
+    text = f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
+    print_outcome(
+        output,
+        {**msgspec.to_builtins(manifest), "status": manifest.status, "damaged": msgspec.to_builtins(damaged)},
+        text,
+    )
     _fail_with(damaged, "failed the check")
     _fail_with(manifest.failed, "failed when the backup was made")
 
@@ -315,8 +317,8 @@ def restore(
                 return await (restorer.everything() if everything else restorer.namespace(session.namespace, into))
 
         outcome = restoring.control_plane(opened, control_plane) if control_plane else session.run(into_cluster)
-    if output == "json":
-        print_json(msgspec.to_builtins(outcome))
+    if output in DATA_FORMATS:
+        print_data(output, msgspec.to_builtins(outcome))
     else:
         for line in (
             *(f"{item} restored" for item in outcome.restored),
@@ -340,7 +342,7 @@ def restore(
 
 @backup.command()
 @click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
-@click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
+@dry_run_flag("Only print the backups that would be deleted.")
 @repository_options
 @click.pass_obj
 @on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
@@ -358,8 +360,8 @@ def prune(session: Session, /, keep: int, dry_run: bool, output: str, **reposito
         deleted = pruning.prune(
             restic, keep, SystemClock().now(), dry_run=dry_run, claims=_current_claims(session, progress)
         )
-    if output == "json":
-        print_json({"deleted": deleted, "dryRun": dry_run})
+    if output in DATA_FORMATS:
+        print_data(output, {"deleted": deleted, "dryRun": dry_run})
         return
     for backup_id in deleted:
         print_line(f"backup/{backup_id} deleted{' (dry run)' if dry_run else ''}")

@@ -18,10 +18,17 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_outcome,
+    print_rows,
+    print_warnings,
+)
 from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_common.backups import schedule_problem
 
 CALL_TIMEOUT_S: Final = 180.0  # long enough for the leader, and then the other members, to open the repository
@@ -64,16 +71,12 @@ def schedule() -> None:
 @click.option("--ssh-key", type=FILE, help="For SFTP: a private key without a passphrase.")
 @click.option("--ssh-known-hosts", type=FILE, help="For SFTP: a known_hosts file with the server's key.")
 @click.option("--cacert", type=FILE, help="For S3: the CA certificate of the server, if it is not a public CA.")
-@click.option(
+@duration_option(
     "--max-freeze",
-    type=DURATION,
     default="5m",
-    show_default=True,
-    help="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
+    text="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
 )
-@click.option(
-    "--max-duration", type=DURATION, default="12h", show_default=True, help="Stop a backup that takes longer."
-)
+@duration_option("--max-duration", default="12h", text="Stop a backup that takes longer.")
 @_wait_option
 @format_option
 @click.pass_obj
@@ -186,10 +189,8 @@ def delete(session: Session, /, output: str) -> None:
       steer backup schedule delete
     """
     repository = session.run(lambda client: _call(client, "DeleteBackupSchedule")).schedule.repository
-    if output == "json":
-        print_json({"deleted": True, "repository": repository})
-    else:
-        print_line(f"backup schedule deleted. Its backups stay in {repository}")
+    text = f"backup schedule deleted. Its backups stay in {repository}"
+    print_outcome(output, {"deleted": True, "repository": repository}, text)
 
 
 def _read(path: Path | None) -> str:
@@ -230,8 +231,8 @@ def _follow(session: Session, started: pb.BackupScheduleStatus, output: str, *, 
 def _print(status: pb.BackupScheduleStatus, output: str) -> None:
     if error := status.last_result.prune_error:
         print_warnings([f"old backups were not pruned, and the next backup will try again: {error}"])
-    if output == "json":
-        print_json(MessageToDict(status))
+    if output in DATA_FORMATS:
+        print_data(output, MessageToDict(status))
         return
     running = f"running on {status.running_on} since {status.updated}: {status.step or 'starting'}"
     print_rows(

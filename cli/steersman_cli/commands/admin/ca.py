@@ -10,15 +10,15 @@ import click
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 
 POLL_S: Final = 1.0
 
 
 @click.command()
-@click.option("--wait", type=DURATION, help="Wait up to this long for all nodes, such as 2m, and fail if any is left.")
+@duration_option("--wait", text="Wait up to this long for all nodes, such as 2m, and fail if any is left.")
 @format_option
 @click.pass_obj
 def ca(session: Session, wait: float | None, output: str) -> int:
@@ -42,9 +42,9 @@ def ca(session: Session, wait: float | None, output: str) -> int:
             await asyncio.sleep(POLL_S)
 
     status = session.run(work)
-    if output == "json":
+    if output in DATA_FORMATS:
         authorities = [{"hash": a.hash, "expires": a.expires, "signs": a.signs} for a in status.authorities]
-        print_json({"authorities": authorities, "outdatedNodes": list(status.outdated_nodes)})
+        print_data(output, {"authorities": authorities, "outdatedNodes": list(status.outdated_nodes)})
     else:
         rows = [[a.hash, "signs" if a.signs else "trusted", a.expires] for a in status.authorities]
         print_rows([["HASH", "ROLE", "EXPIRES"], *rows])

@@ -19,10 +19,10 @@ from steersman_cli.commands.admin.defaults import defaults
 from steersman_cli.commands.admin.encryption import encryption, rotate_encryption
 from steersman_cli.commands.admin.ipv6 import enable_ipv6
 from steersman_cli.commands.admin.podranges import pod_range
-from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.groups import ExtensibleGroup
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import WHOLE_SECONDS
 from steersman_cli.machine.jointokens import JoinToken
 
 # The commands of the first two sections come from the installer and the lab, and are listed only where those are installed.
@@ -69,8 +69,8 @@ def status(session: Session, output: str) -> None:
       steer cluster status
     """
     answer = session.run(lambda client: client.cluster_status(timeout=session.timeout))
-    if output == "json":
-        print_json(_document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, _document(answer))
         return
     rows = [["MEMBER", "ROLE", "GRPC", "RAFT", "MATCH", "REACHABLE", "PROBLEM"]]
     for member in answer.members:
@@ -139,7 +139,13 @@ def token() -> None:
 
 
 @token.command("create")
-@click.option("--ttl", default="24h", show_default=True, help="How long the token is valid, such as 30m or 24h.")
+@click.option(
+    "--ttl",
+    type=WHOLE_SECONDS,
+    default="24h",
+    show_default=True,
+    help="How long the token is valid, such as 30m or 24h.",
+)
 @click.option("--uses", default=0, help="Maximum number of nodes that can join with the token. 0 means unlimited.")
 @click.option("--description", default="", help="Description of the token's purpose.")
 @click.option(
@@ -147,7 +153,7 @@ def token() -> None:
 )
 @format_option
 @click.pass_obj
-def create(session: Session, ttl: str, uses: int, description: str, control: bool, output: str) -> None:
+def create(session: Session, ttl: int, uses: int, description: str, control: bool, output: str) -> None:
     """Create a join token.
 
     The token is printed on standard output, and the command that joins a host on standard error.
@@ -157,26 +163,24 @@ def create(session: Session, ttl: str, uses: int, description: str, control: boo
       steer token create --ttl 1h --uses 1 --description node-4
       steer token create --control --ttl 1h
     """
-    ttl_seconds = int(seconds_of(ttl))
 
     async def work(client: AsyncClient) -> tuple[pb.JoinToken, pb.ClusterStatus]:
-        issued = await client.create_join_token(
-            ttl_seconds=ttl_seconds, uses=uses, description=description, control=control
-        )
+        issued = await client.create_join_token(ttl_seconds=ttl, uses=uses, description=description, control=control)
         return issued, await client.cluster_status()
 
     issued, answer = session.run(work)
     servers = [member.grpc_address for member in answer.members if member.grpc_address]
     join_token = JoinToken(issued.ca_hash, issued.token)
-    if output == "json":
-        print_json(
+    if output in DATA_FORMATS:
+        print_data(
+            output,
             {
                 "token": issued.token,
                 "caHash": issued.ca_hash,
                 "expires": issued.expires,
                 "members": servers,
                 "joinToken": str(join_token),
-            }
+            },
         )
         return
     click.echo(issued.token)
@@ -208,7 +212,7 @@ def list_tokens(session: Session, output: str) -> None:
         )
 
     entries = session.run(work).tokens
-    if output == "json":
+    if output in DATA_FORMATS:
         tokens = [
             {
                 "id": entry.token.partition(".")[0],
@@ -219,7 +223,7 @@ def list_tokens(session: Session, output: str) -> None:
             }
             for entry in entries
         ]
-        print_json({"tokens": tokens})
+        print_data(output, {"tokens": tokens})
         return
     rows = [["ID", "EXPIRES", "USES LEFT", "DESCRIPTION", "ADMITS"]]
     for entry in entries:
@@ -253,10 +257,7 @@ def revoke(session: Session, id_: str, output: str) -> None:
 
     session.run(work)
     identity = id_.partition(".")[0]
-    if output == "json":
-        print_json({"id": identity, "revoked": True})
-        return
-    print_line(f"token/{identity} revoked")
+    print_outcome(output, {"id": identity, "revoked": True}, f"token/{identity} revoked")
 
 
 @click.command()
@@ -283,6 +284,8 @@ def version(session: Session, output: str, client_only: bool) -> int:
             problem = error
     if output == "json":
         click.echo(json.dumps(document))
+    elif output == "yaml":
+        print_data(output, document)
     else:
         for key, value in document.items():
             click.echo(f"{key}: {value}")

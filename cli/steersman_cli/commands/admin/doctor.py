@@ -18,7 +18,7 @@ import click
 from steersman import config as configuration
 from steersman.clock import SystemClock
 from steersman_cli.doctor import cluster, registries
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_common.checks.findings import Finding, Status, error, skipped
 from steersman_common.images import reference
@@ -75,8 +75,8 @@ def doctor(
     if references:
         sections["registry"] = list(map(registries.check, references))
     counts = Counter(finding.status for findings in sections.values() for finding in findings)
-    if output == "json":
-        print_json(_document(sections, counts, config))
+    if output in DATA_FORMATS:
+        print_data(output, _document(sections, counts, config))
     else:
         _print(sections, counts, config)
     return int(bool(counts[Status.ERROR] or (strict and counts[Status.WARNING])))

@@ -11,10 +11,10 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.commands.objects.get import selector_option
-from steersman_cli.commands.objects.writes import dry_run_option
-from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
 RETRY_S = 1.0  # delay between attempts to evict a pod that a disruption budget protects
 
@@ -88,15 +88,11 @@ def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
 @click.option("--pod-selector", default="", help="Evict only the pods that match this label selector.")
 @click.option(
     "--grace-period",
+    type=GRACE_PERIOD,
     default=-1,
-    help="Seconds that each pod is given to terminate. If negative, the pod's own grace period is used.",
+    help="How long each pod is given to terminate. If negative, the pod's own grace period is used.",
 )
-@click.option(
-    "--timeout",
-    type=DURATION,
-    default=0.0,
-    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
-)
+@optional_timeout
 @dry_run_option()
 @click.pass_obj
 def drain(session: Session, /, names: tuple[str, ...], selector: str, **options: Any) -> None:

@@ -9,9 +9,9 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.v1 import encryption_pb2 as pb
-from steersman_cli.framework.durations import seconds_of
-from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 
 POLL_S = 0.5
 
@@ -35,10 +35,10 @@ def encryption(session: Session, output: str) -> None:
 
 
 @click.command("rotate-encryption")
-@click.option("--timeout", default="5m", show_default=True, help="How long to wait for all members to finish.")
+@duration_option("--timeout", default="5m", text="How long to wait for all members to finish.")
 @format_option
 @click.pass_obj
-def rotate_encryption(session: Session, timeout: str, output: str) -> None:
+def rotate_encryption(session: Session, timeout: float, output: str) -> None:
     """Re-encrypt the stored data on every member with the newest key.
 
     First create a key with `steer-control pki encryption-key --rotate --dir PKI_DIR`, and copy encryption-keys.json
@@ -48,7 +48,6 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
     Examples:
       steer cluster rotate-encryption --timeout 10m
     """
-    timeout_s = seconds_of(timeout)
 
     async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
         request = pb.RotateEncryptionRequest()
@@ -57,7 +56,7 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
         )
         requested = answer.requested
         try:
-            async with asyncio.timeout(timeout_s):
+            async with asyncio.timeout(timeout):
                 while not (answer.done and answer.requested >= requested):
                     await asyncio.sleep(POLL_S)
                     answer = await client.transport.unary(
@@ -66,7 +65,7 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
         except TimeoutError:
             unfinished = ", ".join(member.name for member in answer.members if member.rewritten < requested)
             raise click.ClickException(
-                f"re-encryption on {unfinished} did not finish within {timeout} and continues in the background; check it "
+                f"re-encryption on {unfinished} did not finish within {timeout:g}s and continues in the background; check it "
                 "with `steer cluster encryption`"
             ) from None
         return answer
@@ -101,8 +100,8 @@ def document(answer: pb.EncryptionStatusResponse) -> dict[str, Any]:
 
 
 def _show(answer: pb.EncryptionStatusResponse, output: str) -> None:
-    if output == "json":
-        print_json(document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, document(answer))
         return
     rows = [["MEMBER", "KEYS", "ENCRYPTS WITH", "DISK NEEDS", "REWRITTEN", "PROBLEM"]]
     for member in answer.members:

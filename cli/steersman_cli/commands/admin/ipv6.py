@@ -11,10 +11,10 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.confirmation import confirm
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.confirmation import confirm, yes_option
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_common.ipfamilies import IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE, is_routed
 from steersman_common.shell import shell_command
 
@@ -32,8 +32,8 @@ REPORT_S: Final = 5.0  # how long agents get to report an address or a failure a
 @click.option(
     "--service-cidr", default="", metavar="CIDR", help=f"IPv6 range for Services.  [default: {IPV6_SERVICE_RANGE}]"
 )
-@click.option("--wait", type=DURATION, default="2m", show_default=True, help="How long to wait for the nodes.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+@duration_option("--wait", default="2m", text="How long to wait for the nodes.")
+@yes_option()
 @format_option
 @click.pass_obj
 def enable_ipv6(session: Session, cluster_cidr: str, service_cidr: str, wait: float, yes: bool, output: str) -> None:
@@ -51,7 +51,7 @@ def enable_ipv6(session: Session, cluster_cidr: str, service_cidr: str, wait: fl
     confirm("Enable IPv6? This cannot be undone.", yes=yes)
 
     def say(text: str) -> None:
-        print_line(text, err=output == "json")
+        print_line(text, err=output in DATA_FORMATS)
 
     async def work(client: AsyncClient) -> tuple[pb.Ipv6Ranges, list[Node]]:
         request = pb.Ipv6Ranges(cluster_cidr=cluster_cidr, service_cidr=service_cidr)
@@ -62,9 +62,9 @@ def enable_ipv6(session: Session, cluster_cidr: str, service_cidr: str, wait: fl
 
     ranges, nodes = session.run(work)
     rows = [[node.name, IPV6.first(node.spec.pod_cidrs), IPV6.first(node.internal_ips)] for node in nodes]
-    if output == "json":
+    if output in DATA_FORMATS:
         entries = [dict(zip(("name", "podCIDR", "address"), row, strict=True)) for row in rows]
-        print_json({"clusterCIDR": ranges.cluster_cidr, "serviceCIDR": ranges.service_cidr, "nodes": entries})
+        print_data(output, {"clusterCIDR": ranges.cluster_cidr, "serviceCIDR": ranges.service_cidr, "nodes": entries})
     else:
         print_rows([["NODE", "POD-CIDR", "ADDRESS"], *([cell or "<none>" for cell in row] for row in rows)])
     if pending := [node.name for node in nodes if not _is_done(node)]:

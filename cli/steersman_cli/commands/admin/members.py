@@ -10,9 +10,16 @@ import click
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+)
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_common.shell import shell_command
 
 POLL_S: Final = 0.5  # how often a member that is catching up is checked
@@ -29,8 +36,8 @@ def members(session: Session, output: str) -> None:
       steer cluster members
     """
     answer = session.run(lambda client: client.members(timeout=session.timeout))
-    if output == "json":
-        print_json(_document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, _document(answer))
         return
     rows = [["NAME", "ROLE", "RAFT", "GRPC", "BEHIND", "REACHABLE", "PROBLEM"]]
     for member in answer.members:
@@ -138,8 +145,8 @@ def add(session: Session, name: str, address: str, output: str) -> None:
       steer cluster add control-4 10.0.0.4:7444
     """
     answer = session.run(lambda client: client.add_member(name, address, timeout=session.timeout))
-    if output == "json":
-        print_json(_document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, _document(answer))
         return
     print_line(f"member/{name} added")
     servers = ",".join(member.grpc_address for member in answer.members if member.grpc_address)
@@ -154,9 +161,7 @@ def add(session: Session, name: str, address: str, output: str) -> None:
 @click.command()
 @click.argument("name")
 @click.option("--wait/--no-wait", default=True, help="Wait until the learner has caught up with the leader.")
-@click.option(
-    "--timeout", type=DURATION, default="10m", show_default=True, help="How long to wait for the learner to catch up."
-)
+@duration_option("--timeout", default="10m", text="How long to wait for the learner to catch up.")
 @format_option
 @click.pass_obj
 def promote(session: Session, name: str, wait: bool, timeout: float, output: str) -> None:
@@ -189,8 +194,8 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
         raise click.ClickException(
             f"{name} was not promoted within {timeout:g} s: see `steer cluster members`"
         ) from None
-    if output == "json":
-        print_json(_document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, _document(answer))
         return
     print_line(f"member/{name} promoted")
     click.echo(fault_tolerance(answer), err=True)
@@ -210,8 +215,8 @@ def remove(session: Session, name: str, output: str) -> None:
       steer cluster remove control-2
     """
     answer = session.run(lambda client: client.remove_member(name, timeout=session.timeout))
-    if output == "json":
-        print_json(_document(answer))
+    if output in DATA_FORMATS:
+        print_data(output, _document(answer))
         return
     print_line(f"member/{name} removed")
     click.echo(
@@ -231,7 +236,4 @@ def transfer_leader(session: Session, name: str, output: str) -> None:
       steer cluster transfer-leader control-2
     """
     answer = session.run(lambda client: client.transfer_leader(name, timeout=session.timeout))
-    if output == "json":
-        print_json({"leader": answer.leader, "term": answer.term})
-        return
-    print_line(f"member/{answer.leader} is now the leader")
+    print_outcome(output, {"leader": answer.leader, "term": answer.term}, f"member/{answer.leader} is now the leader")

@@ -14,12 +14,13 @@ from steersman import ApiError, AsyncClient
 from steersman import config as configuration
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
-from steersman_cli.framework.confirmation import confirm
-from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.confirmation import confirm, yes_option
+from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.servers import require_servers
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_cli.migration import network, planner, reader, rehearsal, stopping, storage
 from steersman_cli.migration.inventory import Document, name, namespace, title, volumes_of
 from steersman_cli.migration.migrator import Migrator
@@ -60,21 +61,16 @@ HEADINGS: Final = {
     metavar="PATTERN",
     help="Leave out objects, named as in the plan, such as 'shop/ingressroute/*'. Can be repeated.",
 )
-@click.option("--dry-run", is_flag=True, help="Only print the plan.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask before stopping the source's workloads.")
+@dry_run_flag("Only print the plan.")
+@yes_option("Do not ask before stopping the source's workloads.")
 @click.option("--partial", is_flag=True, help="Migrate although some objects cannot work here.")
 @click.option("--to", "node", default="", metavar="NODE", help="Node for the data.  [default: the scheduler's choice]")
 @click.option("--copy-network-volumes", is_flag=True, help="Copy NFS and SMB volumes instead of using the same server.")
 @click.option(
     "--image", default=reader.DEFAULT_IMAGE, show_default=True, help="Image of the pods that read the source's volumes."
 )
-@click.option(
-    "--timeout",
-    "timeout_s",
-    type=DURATION,
-    default="5m",
-    show_default=True,
-    help="How long to wait for the workloads to be ready here. 0 does not wait.",
+@duration_option(
+    "--timeout", "timeout_s", default="5m", text="How long to wait for the workloads to be ready here. 0 does not wait."
 )
 @click.option("--restart-source", is_flag=True, help="Only start the workloads that a migration stopped in the source.")
 @click.pass_obj

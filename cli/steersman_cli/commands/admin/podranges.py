@@ -6,7 +6,7 @@ import click
 from google.protobuf.message import Message
 
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_rows
 from steersman_cli.framework.session import Session
 
 
@@ -71,8 +71,10 @@ def _call(session: Session, method: str, request: Message, output: str) -> None:
     response: pb.PodRanges = session.run(
         lambda client: client.transport.unary("Cluster", method, request, timeout=session.timeout)
     )
-    if output == "json":
-        print_json([{"cidr": item.cidr, "nodes": item.nodes, "capacity": item.capacity} for item in response.ranges])
+    if output in DATA_FORMATS:
+        print_data(
+            output, [{"cidr": item.cidr, "nodes": item.nodes, "capacity": item.capacity} for item in response.ranges]
+        )
     else:
         rows = [[item.cidr, str(item.nodes), str(item.capacity)] for item in response.ranges]
         print_rows([["CIDR", "NODES", "CAPACITY"], *rows])

@@ -23,9 +23,10 @@ from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.framework.durations import DURATION
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.confirmation import yes_option
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 from steersman_common import snapshots
 from steersman_common.shell import shell_command
 
@@ -69,8 +70,9 @@ def save(session: Session, file: Path, output: str) -> None:
         header = session.run(work)
     except snapshots.SnapshotFileError as error:
         raise click.ClickException(str(error)) from None
-    if output == "json":
-        print_json(
+    if output in DATA_FORMATS:
+        print_data(
+            output,
             {
                 "file": str(file),
                 "revision": header.revision,
@@ -79,7 +81,7 @@ def save(session: Session, file: Path, output: str) -> None:
                 "clusterID": header.cluster_id,
                 "member": header.member,
                 "taken": header.taken,
-            }
+            },
         )
         return
     print_line(f"snapshot/{file} saved")
@@ -121,8 +123,8 @@ def verify(file: Path, output: str) -> None:
         "taken": header.taken,
         "version": header.version,
     }
-    if output == "json":
-        print_json(document)
+    if output in DATA_FORMATS:
+        print_data(output, document)
         return
     print_rows([[name, str(value)] for name, value in document.items()])
     click.echo(f"\n{file} is valid")
@@ -159,11 +161,12 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
         f"--initial-cluster {initial_cluster} --cluster-token {token}"
         for name in names
     }
-    if output == "json":
+    if output in DATA_FORMATS:
         header = report.header
-        print_json(
+        print_data(
+            output,
             {"file": str(file), "revision": header.revision, "keys": report.keys, "encrypted": report.sealed}
-            | {"run": commands}
+            | {"run": commands},
         )
         return
     click.echo(
@@ -182,10 +185,8 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
 
 @click.command()
 @click.option("--apply", is_flag=True, help="Recover from the member on this machine. Needs root.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask whether the lost members are switched off.")
-@click.option(
-    "--timeout", type=DURATION, default="5m", show_default=True, help="How long --apply waits for the member."
-)
+@yes_option("Do not ask whether the lost members are switched off.")
+@duration_option("--timeout", default="5m", text="How long --apply waits for the member.")
 @format_option
 @click.pass_obj
 def recover(session: Session, apply: bool, yes: bool, timeout: float, output: str) -> None:
@@ -213,8 +214,8 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
         raise click.UsageError("--yes and --timeout need --apply")
     cluster = configuration.load(session.config, session.cluster)
     answers = asyncio.run(_status_of_each_member(cluster))
-    if output == "json":
-        print_json(_recovery_document(answers))
+    if output in DATA_FORMATS:
+        print_data(output, _recovery_document(answers))
         return
     rows = [["MEMBER", "ADDRESS", "TERM", "LAST ENTRY", "REVISION", "LEADER"]]
     rows += [

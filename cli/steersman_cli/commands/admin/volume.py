@@ -9,14 +9,22 @@ from typing import Final, TypeVar
 
 import click
 
-from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
-from steersman_cli.framework.confirmation import confirm
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.confirmation import confirm, yes_option
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+    print_warnings,
+)
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import BYTES
 from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
 from steersman_common.shell import shell_command
@@ -28,7 +36,6 @@ T = TypeVar("T")
 NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 
 _node_option = click.option("--node", default="", help="Consider only the volumes of this node.")
-_yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 
 
 @click.group()
@@ -86,10 +93,6 @@ def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: 
         raise click.ClickException(str(error)) from None
 
 
-def _report(output: str, text: str, **result: str) -> None:
-    print_json(result) if output == "json" else print_line(text)
-
-
 @volume.command("list")
 @_node_option
 @format_option
@@ -107,8 +110,8 @@ def list_(session: Session, node: str, output: str) -> None:
     """
     listing = _visible_listing(session, node, warn_of_namespace=True)
     volumes = [*listing.volumes, *listing.trash]
-    if output == "json":
-        print_json({"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
+    if output in DATA_FORMATS:
+        print_data(output, {"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
         return
     if not volumes:
         click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
@@ -128,12 +131,9 @@ def list_(session: Session, node: str, output: str) -> None:
             print_line(hint, err=True)
 
 
-def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
-    try:
-        if text and quantity.units(text) <= 0:
-            raise click.BadParameter("it must be greater than zero")
-    except ValueError:
-        raise click.BadParameter(f"{text!r} is not a size such as 10Gi") from None
+def _size(context: click.Context, parameter: click.Parameter, text: str) -> str:
+    if text and BYTES(text, parameter, context) <= 0:
+        raise click.BadParameter("it must be greater than zero")
     return text
 
 
@@ -169,7 +169,9 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
 
     adopted = _run(session, work)
     key = f"{namespace}/{claim}"
-    _report(output, f"volume/{adopted} adopted by claim {key}", volume=adopted, claim=key, node=selected.node)
+    print_outcome(
+        output, {"volume": adopted, "claim": key, "node": selected.node}, f"volume/{adopted} adopted by claim {key}"
+    )
 
 
 @volume.command()
@@ -208,7 +210,7 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
 
     selected, key = _run(session, work)
     text = f"volume/{selected.name} {'restored' if selected.trashed else 'is already restored'} as claim {key}"
-    _report(output, text, volume=selected.name, claim=key, node=selected.node)
+    print_outcome(output, {"volume": selected.name, "claim": key, "node": selected.node}, text)
 
 
 @volume.command("trash")
@@ -242,13 +244,13 @@ def trash_(session: Session, period: str | None, output: str) -> None:
     text = "The trash is off. Turn it on with `steer volume trash --period 72h`."
     if current != "0":
         text = f"Deleted volumes stay in the trash for {current}, unless their StorageClass has its own period."
-    _report(output, text, period=current)
+    print_outcome(output, {"period": current}, text)
 
 
 @volume.command()
 @click.argument("name")
 @_node_option
-@_yes_option
+@yes_option()
 @format_option
 @click.pass_obj
 def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
@@ -272,7 +274,7 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
         place = f"{selected.path} on {selected.node or 'the shared storage'}"
         confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
     _run(session, lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
-    _report(output, f"volume/{selected.name} deleted", volume=selected.name, node=selected.node)
+    print_outcome(output, {"volume": selected.name, "node": selected.node}, f"volume/{selected.name} deleted")
 
 
 @volume.command("accept-loss")
@@ -294,7 +296,7 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     selected = _select(session, name, "", orphans_first=False)
     node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
-    _report(output, text, volume=selected.name, claim=selected.claim, node=node)
+    print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 
 
 @volume.command()
@@ -355,8 +357,8 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         return result
 
     result = _run(session, move_all)
-    if output == "json":
-        print_json(result)
+    if output in DATA_FORMATS:
+        print_data(output, result)
     else:
         for report in result["moved"]:
             print_line(f"volume/{report['volume']} moved from {report['from']} to {report['to']}")
@@ -386,8 +388,8 @@ def check_removal(session: Session, node: str, override_hint: str, output: str) 
     listing = _listing(session, node)
     print_warnings(removal.trash_warnings(listing))
     refusal = removal.refusal(node, listing, "" if override_hint == NO_HINT else override_hint)
-    if output == "json":
-        print_json({"node": node, "removable": not refusal, "message": refusal})
+    if output in DATA_FORMATS:
+        print_data(output, {"node": node, "removable": not refusal, "message": refusal})
     else:
         print_line(refusal or f"{node} has no volumes with data", err=bool(refusal))
     sys.exit(1 if refusal else 0)

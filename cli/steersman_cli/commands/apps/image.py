@@ -16,7 +16,14 @@ from steersman._files import open_atomically
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.framework.options import list_option
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+)
 from steersman_cli.framework.session import Session, program
 from steersman_cli.images import archives, buildah, copying, transfer
 from steersman_cli.images.building import builders
@@ -63,11 +70,8 @@ def _parse_platforms(texts: Sequence[str]) -> list[Platform]:
 
 
 def _print_result(names: Sequence[Reference], verb: str, output: str) -> None:
-    if output == "json":
-        print_json({"images": [name.familiar for name in names]})
-        return
-    for name in names:
-        print_line(f"image/{name.familiar} {verb}")
+    lines = (f"image/{name.familiar} {verb}" for name in names)
+    print_outcome(output, {"images": [name.familiar for name in names]}, *lines)
 
 
 @click.group()
@@ -244,8 +248,8 @@ def list_images(session: Session, output: str) -> None:
             f"Warning: no member that answers has the contents of {', '.join(missing)}. Restore them with "
             "`steer backup restore --all`, load them again, or remove them with `steer image remove`"
         )
-    if output == "json":
-        print_json({"images": [stored._asdict() for stored in images]})
+    if output in DATA_FORMATS:
+        print_data(output, {"images": [stored._asdict() for stored in images]})
         return
     rows = [["NAME", "TAG", "DIGEST", "SIZE", "PUSHED", "BY", "NAMESPACE"]]
     print_rows(rows + [_row(stored) for stored in images])

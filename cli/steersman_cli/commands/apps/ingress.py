@@ -17,7 +17,7 @@ from steersman.types import ConfigMap, KubeObject, ObjectMeta
 from steersman.types.ingress import Ingress
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.servers import require_servers
 from steersman_cli.framework.session import Session
 from steersman_common import foreign
@@ -87,8 +87,8 @@ def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_confi
     rows += _foreign_rows(manifests)
     skipped = [obj.key for obj in ingresses if not rules.served_by_nginx(obj, classes)]
     config = nginx_config if nginx_config in config_maps else None
-    if output == "json":
-        print_json({"checked": len(served), "skipped": skipped, "nginxConfig": config, "differences": rows})
+    if output in DATA_FORMATS:
+        print_data(output, {"checked": len(served), "skipped": skipped, "nginxConfig": config, "differences": rows})
     else:
         _print(rows, len(served), skipped, config)
     if any(row["severity"] != DIFFERENT for row in rows):

@@ -10,6 +10,7 @@ from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.logs import show_log
 from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.framework.options import container_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.terminal import run_stream
@@ -19,9 +20,7 @@ from steersman_cli.framework.terminal import run_stream
 @click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
 @click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
 @click.option("-it", "-ti", "both", is_flag=True, hidden=True)
-@click.option(
-    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
-)
+@container_option
 @click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
 @click.argument("what", nargs=-1, required=True, metavar="POD | TYPE/NAME")
 @click.pass_obj

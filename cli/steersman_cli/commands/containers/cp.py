@@ -12,14 +12,13 @@ from steersman import streams
 from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman_cli.commands.containers.podcontainers import container_of
+from steersman_cli.framework.options import container_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 
 
 @click.command()
-@click.option(
-    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
-)
+@container_option
 @click.option("--no-preserve", is_flag=True, help="Do not preserve ownership and permissions in the container.")
 @click.argument("source", metavar="SOURCE")
 @click.argument("target", metavar="TARGET")

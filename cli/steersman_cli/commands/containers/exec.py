@@ -10,6 +10,7 @@ import click
 from steersman.client import AsyncClient
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.framework.options import container_option
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.terminal import run_stream
 
@@ -17,9 +18,7 @@ from steersman_cli.framework.terminal import run_stream
 @click.command(name="exec", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
 @click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
 @click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
-@click.option(
-    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
-)
+@container_option
 @click.option("-it", "-ti", "both", is_flag=True, hidden=True)
 @click.argument("words", nargs=-1, required=True, type=click.UNPROCESSED, metavar="POD | TYPE/NAME -- COMMAND [ARG…]")
 @click.pass_obj

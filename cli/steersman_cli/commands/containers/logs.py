@@ -12,15 +12,14 @@ from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
-from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.options import container_option
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
 
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="POD [CONTAINER] | TYPE/NAME")
-@click.option(
-    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
-)
+@container_option
 @click.option("-f", "--follow", is_flag=True, help="Stream new log lines as they are written.")
 @click.option(
     "-p",
@@ -30,9 +29,11 @@ from steersman_cli.framework.session import Session
 )
 @click.option("--timestamps", is_flag=True, help="Include a timestamp on each line.")
 @click.option("--tail", type=int, default=-1, help="Number of recent lines to show. -1 shows all.")
-@click.option("--since", default="", help="Show only logs newer than a duration, such as 10s, 5m or 1h.")
+@click.option(
+    "--since", type=WHOLE_SECONDS, default="", help="Show only logs newer than a duration, such as 10s, 5m or 1h."
+)
 @click.option("--since-time", default="", help="Show only logs after a time in RFC 3339 format.")
-@click.option("--limit-bytes", default=0, help="Maximum number of bytes to print. 0 means no limit.")
+@click.option("--limit-bytes", type=BYTES, default=0, help="Maximum number of bytes to print. 0 means no limit.")
 @click.option("-l", "--selector", default="", help="Print the logs of all pods that match this label selector.")
 @click.option("--all-containers", is_flag=True, help="Print the logs of all containers in the pod.")
 @click.option("--prefix", is_flag=True, help="Prefix each line with the pod and container name.")
@@ -51,7 +52,7 @@ def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
 
 async def _logs(session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any]) -> None:
     container = options["container"]
-    if options["since"] and options["since_time"]:
+    if options["since"] is not None and options["since_time"]:
         raise click.ClickException("at most one of `sinceTime` or `sinceSeconds` may be specified")
     if options["selector"]:
         pods = list((await client.list(Pod, session.namespace, labels=options["selector"])).items)
@@ -98,8 +99,8 @@ def _logs_request(pod: Pod, container: str, options: dict[str, Any]) -> pb.LogsR
     )
     if options["tail"] >= 0:
         request.tail_lines = options["tail"]
-    if options["since"]:
-        request.since_seconds = int(seconds_of(options["since"]))
+    if options["since"] is not None:
+        request.since_seconds = options["since"]
     return request
 
 

@@ -17,11 +17,11 @@ from steersman_cli.commands.objects.delete import Deletion
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.commands.workloads.expose import service_of
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target
+from steersman_cli.framework.units import duration_option
 
 RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
 _IMAGE: Final = re.compile(r"[A-Za-z0-9][\w.:/@\-]*")
@@ -93,12 +93,7 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 @click.option("--leave-stdin-open", is_flag=True, help="Keep standard input open after the first attach ends.")
 @click.option("--rm", is_flag=True, help="Delete the pod after it exits. Requires --attach or -i.")
 @click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
-@click.option(
-    "--pod-running-timeout",
-    type=DURATION,
-    default=60.0,
-    help="How long to wait for the pod to be running.  [default: 60s]",
-)
+@duration_option("--pod-running-timeout", default=60.0, text="How long to wait for the pod to be running.")
 @overrides_option
 @write_options("steer-run", save_config=True)
 @click.pass_obj

@@ -12,7 +12,7 @@ from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
-from steersman_cli.framework.output import print_rows
+from steersman_cli.framework.output import headers_option, print_rows
 from steersman_cli.framework.session import Session
 
 METRICS: Final = "metrics.k8s.io/v1beta1"
@@ -22,7 +22,6 @@ NO_METRICS_YET: Final = "metrics not available yet: nodes collect them every 15 
 sort_option = click.option(
     "--sort-by", type=click.Choice(["cpu", "memory"]), help="Sort by CPU or memory usage, highest first."
 )
-headers_option = click.option("--no-headers", is_flag=True, help="Do not print column headers.")
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,11 +17,12 @@ from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
-from steersman_cli.formats.documents import print_documents, yaml_text
+from steersman_cli.formats.documents import print_documents
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
-from steersman_cli.framework.output import print_rows
+from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_data, print_rows
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target, targets
+from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import IGNORED, LAST_APPLIED, changes
 from steersman_common.durations import human_duration
 from steersman_common.terminal import printable
@@ -55,7 +56,7 @@ Pair = tuple[Document | None, Document | None]
 @click.option("--to", "end", default="0s", metavar="REVISION|10m|TIME", help="End of the comparison.  [default: now]")
 @selector_option
 @all_namespaces_option
-@click.option("-o", "--output", type=click.Choice(["diff", "json"]), default="diff", help="Output format.")
+@formats_option("diff", *DATA_FORMATS, default="diff")
 @click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to color the diff.")
 @click.pass_obj
 def diff(
@@ -94,8 +95,8 @@ def diff(
     except (ApiError, click.ClickException) as error:
         print_errors(error)
         return 2
-    if output == "json":
-        click.echo(json.dumps([change_document(*pair) for pair in differences], indent=2))
+    if output in DATA_FORMATS:
+        print_data(output, [change_document(*pair) for pair in differences])
     else:
         for pair in differences:
             for line in map(printable, unified(*pair)):
@@ -267,8 +268,8 @@ def coloured(line: str) -> str:
 @click.argument("what", nargs=-1, metavar="[TYPE NAME | TYPE/NAME]")
 @click.option("--limit", default=0, help="Maximum number of recent changes to show.  [default: all that are retained]")
 @click.option("--show", default=0, metavar="REVISION", help="Print the whole object as it was at this revision.")
-@click.option("-o", "--output", type=click.Choice(["wide", "json"]), help="Output format.")
-@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@formats_option("text", "wide", *DATA_FORMATS, default=None)
+@headers_option
 @click.pass_obj
 def history(
     session: Session, what: tuple[str, ...], limit: int, show: int, output: str | None, no_headers: bool
@@ -296,8 +297,8 @@ def history(
     _, answer = session.run(work)
     if show:
         print_documents([_object_at_revision(answer, show)], "json" if output == "json" else "yaml", single=True)
-    elif output == "json":
-        click.echo(json.dumps(history_document(answer), indent=2))
+    elif output in DATA_FORMATS:
+        print_data(output, history_document(answer))
     else:
         print_rows(history_rows(answer, SystemClock().now(), headers=not no_headers, wide=output == "wide"))
         if answer.more or any(entry.before_forgotten for entry in answer.entries):
@@ -314,8 +315,8 @@ def _print_recent_changes(session: Session, limit: int, output: str | None, *, h
         return await client.changes(namespace, limit=limit, timeout=session.timeout)
 
     recent = session.run(work)
-    if output == "json":
-        click.echo(json.dumps([change.to_dict() for change in recent], indent=2))
+    if output in DATA_FORMATS:
+        print_data(output, [change.to_dict() for change in recent])
         return 0
     rows = [["REVISION", "AGE", "CHANGE"]] if headers else []
     now = SystemClock().now()

@@ -18,8 +18,10 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import simulation_pb2
 from steersman_cli.commands.insight.whatif import lines_of
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.options import dry_run_flag
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import FLOAT_SECONDS, MEBIBYTES
 
 KIND: Final = "steersman.io/v1/PythonPolicy"
 MAX_OBJECTS_TESTED: Final = 500  # per kind
@@ -41,11 +43,17 @@ def policy() -> None:
 @policy.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
 @click.option("--name", default="", help="Name of the policy.  [default: derived from the file name]")
-@click.option("--timeout", default=1.0, show_default=True, help="Time limit for each function call, in seconds.")
 @click.option(
-    "--memory", default=DEFAULT_MEMORY_MIB, show_default=True, help="Memory limit for the policy's process, in MiB."
+    "--timeout", type=FLOAT_SECONDS, default=1.0, show_default=True, help="Time limit for each function call."
 )
-@click.option("--dry-run", is_flag=True, help="Test the policy on a copy of the cluster without installing it.")
+@click.option(
+    "--memory",
+    type=MEBIBYTES,
+    default=DEFAULT_MEMORY_MIB,
+    show_default=True,
+    help="Memory limit for the policy's process, such as 1Gi. A number means MiB.",
+)
+@dry_run_flag("Test the policy on a copy of the cluster without installing it.")
 @format_option
 @click.pass_obj
 def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
@@ -85,9 +93,9 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
 
     refused, forecast = session.run(work)
     done = "tried" if dry_run else "applied"
-    if output == "json":
+    if output in DATA_FORMATS:
         functions = document["spec"]["functions"]  # type: ignore[index]
-        print_json({"name": name, "done": done, "functions": functions, "refused": dict(refused)})
+        print_data(output, {"name": name, "done": done, "functions": functions, "refused": dict(refused)})
         return
     print_line(f"pythonpolicy.steersman.io/{name} applied{' (dry run)' if dry_run else ''}")
     for reason, count in refused.most_common():

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from steersman_cli.framework.output import format_option
+from steersman_cli.framework.output import json_option
 from steersman_cli.framework.servers import require_servers
 
 
@@ -18,7 +18,7 @@ from steersman_cli.framework.servers import require_servers
 @click.option(
     "--debug", "stop_at", type=int, default=0, metavar="REVISION", help="Stop in the Python debugger at this revision."
 )
-@format_option
+@json_option
 def replay(file: Path, decisions: bool, stop_at: int, output: str) -> None:
     """Replay the controller and scheduler decisions recorded by `steer report`.
 

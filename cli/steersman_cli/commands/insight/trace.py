@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-import json
 import os
 import shutil
 from collections.abc import Iterator
@@ -15,7 +14,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.traces import Span, Trace
 from steersman_cli.commands.insight.changes import change_named
-from steersman_cli.framework.output import format_option
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data
 from steersman_cli.framework.session import Session
 from steersman_common.terminal import printable
 
@@ -44,8 +43,8 @@ def trace(session: Session, what: tuple[str, ...], output: str) -> int:
         return await client.trace(await change_named(session, client, what), timeout=session.timeout)
 
     timeline = session.run(work)
-    if output == "json":
-        click.echo(json.dumps(timeline.to_dict(), indent=2))
+    if output in DATA_FORMATS:
+        print_data(output, timeline.to_dict())
     else:
         for line in waterfall(timeline, SystemClock().now(), shutil.get_terminal_size((DEFAULT_WIDTH, 0)).columns):
             click.echo(line)

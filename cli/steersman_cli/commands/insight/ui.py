@@ -26,6 +26,7 @@ from steersman_cli import https
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.dashboardserver import DashboardServer
 from steersman_cli.framework.interrupt import interrupted
+from steersman_cli.framework.output import formats_option
 from steersman_cli.framework.session import Session
 
 PORT: Final = 7480
@@ -37,7 +38,7 @@ PORT: Final = 7480
     "--open/--no-open", "opens", default=True, help="Open a browser if a display is available.  [default: open]"
 )
 @click.option("--read-only", is_flag=True, help="Allow no changes and no terminals.")
-@click.option("-o", "--output", type=click.Choice(["json"]), help="Output format.")
+@formats_option("text", "json", default=None)
 @click.pass_obj
 def ui(session: Session, port: int | None, opens: bool, read_only: bool, output: str | None) -> None:
     """Open the dashboard in a browser.
@@ -79,7 +80,7 @@ async def _serve(proxy: DashboardServer, port: int | None, opens: bool, output: 
             raise click.ClickException(f"cannot listen on 127.0.0.1:{port or PORT}: {error.strerror}") from None
         await proxy.start()
     address = proxy.address
-    if output:
+    if output == "json":
         click.echo(json.dumps({"url": address}))
     else:
         click.echo(f"{address}\nThis URL signs in one browser. Press Ctrl-C to stop the dashboard.")

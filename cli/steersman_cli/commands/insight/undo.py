@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import copy
 import hashlib
-import json
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -21,8 +20,9 @@ from steersman.types.storage import PersistentVolumeClaim
 from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.changes import change_named
-from steersman_cli.framework.confirmation import is_confirmed
-from steersman_cli.framework.output import format_option, print_line, print_warnings
+from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
+from steersman_cli.framework.options import dry_run_flag
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
@@ -39,10 +39,8 @@ ACTION_TEXTS: Final = {
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
-@click.option("--dry-run", is_flag=True, help="Show what would be reverted without changing anything.")
-@click.option(
-    "-y", "--yes", is_flag=True, help="Do not ask before deleting data, or objects that the change did not create."
-)
+@dry_run_flag("Show what would be reverted without changing anything.")
+@yes_option("Do not ask before deleting data, or objects that the change did not create.")
 @click.option("--partial", is_flag=True, help="Skip the objects that cannot be reverted, and revert the others.")
 @format_option
 @click.pass_obj
@@ -95,13 +93,13 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
             click.echo(printable(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}"), err=True)
             print_warnings(step.warnings)
         _print_losses(result, "would delete")
-        if not is_confirmed("Undo the change?"):
+        if not (has_terminal() and ask("Undo the change?")):
             break
         result = request(result.confirmation, result.revision)
     if result.done and not dry_run:
         session.run(lambda client: _wait_for_data(client, result))
-    if output == "json":
-        click.echo(json.dumps(result.to_dict(), indent=2))
+    if output in DATA_FORMATS:
+        print_data(output, result.to_dict())
     elif dry_run:
         _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not partial)
         _print_losses(result, "would delete")

@@ -19,7 +19,7 @@ from steersman.errors import ApiError
 from steersman.simulation import Simulation, simulate
 from steersman.v1 import simulation_pb2 as pb
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import aligned, format_option, print_json, print_line
+from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
 from steersman_cli.framework.session import Session, label_of
 
 R = TypeVar("R")
@@ -105,8 +105,8 @@ class _Whatif(LazyGroup):
                 raise failure
             click.echo(output.getvalue().rstrip())  # the command did not contact the cluster
             return int(code or 0)
-        if ctx.params["output"] == "json":
-            print_json(MessageToDict(forecast, always_print_fields_with_no_presence=True))
+        if ctx.params["output"] in DATA_FORMATS:
+            print_data(ctx.params["output"], MessageToDict(forecast, always_print_fields_with_no_presence=True))
         else:
             for line in lines_of(forecast, session.namespace):
                 print_line(line)

@@ -13,7 +13,6 @@ from steersman_cli.commands.objects.delete import Deletion, cascade_option, grac
 from steersman_cli.commands.objects.get import selector_option
 from steersman_cli.commands.objects.recreation import Recreation
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import (
     Manifest,
@@ -25,6 +24,7 @@ from steersman_cli.framework.manifests import (
 )
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session
+from steersman_cli.framework.units import duration_option
 
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
 _OUTCOME_WORDS: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
@@ -133,11 +133,8 @@ def apply(
 @click.option("--force", is_flag=True, help="Delete the objects and recreate them.")
 @cascade_option
 @grace_option
-@click.option(
-    "--timeout",
-    type=DURATION,
-    default=0.0,
-    help="With --force, how long to wait for the old objects to be deleted. 0 means no limit.",
+@duration_option(
+    "--timeout", default=0.0, text="With --force, how long to wait for the old objects to be deleted. 0 means no limit."
 )
 @click.option(
     "--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this subresource."

@@ -8,7 +8,6 @@ from steersman.client import AsyncClient
 from steersman_cli.commands.objects.apply import VALIDATIONS, validate_option
 from steersman_cli.commands.objects.edit import run_editor
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
-from steersman_cli.formats.documents import yaml_text
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import (
     check_namespace,
@@ -18,6 +17,7 @@ from steersman_cli.framework.manifests import (
     recursive_option,
 )
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.yamltext import yaml_text
 
 GENERATORS = {
     "clusterrole": "objects.generators.access",

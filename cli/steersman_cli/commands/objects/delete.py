@@ -11,13 +11,13 @@ import click
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.commands.objects.selection import Selection, select_objects, selection_options
-from steersman_cli.commands.objects.writes import dry_run_option
 from steersman_cli.formats.documents import output_option, print_documents
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.manifests import read_manifests, targets_of
+from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target, qualified
+from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
 FORCE_WARNING: Final = (
     "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
@@ -42,8 +42,8 @@ cascade_option = click.option(
 )
 grace_option = click.option(
     "--grace-period",
-    type=int,
-    help="Seconds that each pod is given to terminate. 0 requires --force.  [default: the pod's own]",
+    type=GRACE_PERIOD,
+    help="How long each pod is given to terminate. 0 requires --force.  [default: the pod's own]",
 )
 
 
@@ -124,12 +124,7 @@ class Deletion:
 @click.option("--now", is_flag=True, help="Shut down immediately. The same as --grace-period=1.")
 @cascade_option
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the objects are gone.")
-@click.option(
-    "--timeout",
-    type=DURATION,
-    default=0.0,
-    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
-)
+@optional_timeout
 @click.option(
     "--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist. Implied by --all and selectors."
 )

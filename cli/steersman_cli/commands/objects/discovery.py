@@ -12,7 +12,7 @@ from steersman.kubeconfig import server_of
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import print_documents
 from steersman_cli.framework.options import list_option
-from steersman_cli.framework.output import print_rows
+from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_rows
 from steersman_cli.framework.session import Session, Target, program
 
 
@@ -21,8 +21,8 @@ def _group(info: pb.KindInfo) -> str:
 
 
 @click.command()
-@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
-@click.option("-o", "--output", type=click.Choice(["json", "name", "wide", "yaml"]), help="Output format.")
+@headers_option
+@formats_option(*DATA_FORMATS, "name", "wide", default=None)
 @click.option("--api-group", default=None, help="Limit to resources in this API group. Use '' for the core group.")
 @click.option(
     "--namespaced",

@@ -21,10 +21,11 @@ from steersman.errors import ApiError
 from steersman.manifests import Document, manifests
 from steersman.texts import read_text
 from steersman_cli.commands.objects.writes import WriteOptions, send_write, write_options
-from steersman_cli.formats.documents import without_managers, yaml_text
+from steersman_cli.formats.documents import without_managers
 from steersman_cli.framework.errors import cause_lines, print_errors
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, namespace_for, single_target
+from steersman_cli.framework.yamltext import yaml_text
 
 
 def _editor_command(editor: str) -> list[str]:

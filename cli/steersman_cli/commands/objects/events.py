@@ -8,6 +8,7 @@ import click
 
 from steersman_cli.commands.objects.get import all_namespaces_option, get
 from steersman_cli.formats.documents import output_option
+from steersman_cli.framework.output import headers_option
 from steersman_cli.framework.session import Session, targets
 
 
@@ -17,7 +18,7 @@ from steersman_cli.framework.session import Session, targets
 @click.option("--types", default="", help="Show only events of this type: Normal or Warning.")
 @click.option("-w", "--watch", is_flag=True, help="After listing the events, watch for more.")
 @output_option("wide")
-@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@headers_option
 @click.pass_context
 def events(context: click.Context, /, subject: str, types: str, watch: bool, **options: Any) -> int:
     """List events, oldest first.

@@ -16,7 +16,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman_cli.framework.output import print_rows, rows_of
+from steersman_cli.framework.output import headers_option, print_rows, rows_of
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
 T = TypeVar("T")
@@ -46,7 +46,7 @@ all_namespaces_option = click.option("-A", "--all-namespaces", is_flag=True, hel
 @click.option(
     "--output-watch-events", is_flag=True, help="With --watch, show the event type: ADDED, MODIFIED or DELETED."
 )
-@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@headers_option
 @click.option("--show-labels", is_flag=True, help="Show all labels as the last column.")
 @click.option("-L", "--label-columns", multiple=True, metavar="KEY,…", help="Show these labels as columns.")
 @click.option("--show-kind", is_flag=True, help="Prefix each name with its resource type.")

@@ -13,7 +13,7 @@ from steersman.client import AsyncClient
 from steersman.manifests import Document
 from steersman_cli.commands.objects.edit import CANCELLED, run_editor
 from steersman_cli.commands.objects.writes import WriteOptions, last_applied_json, run_all, send_write, write_options
-from steersman_cli.formats.documents import print_documents, yaml_text
+from steersman_cli.formats.documents import print_documents
 from steersman_cli.framework.manifests import (
     files_option,
     parse_manifests,
@@ -21,8 +21,9 @@ from steersman_cli.framework.manifests import (
     recursive_option,
     targets_of,
 )
-from steersman_cli.framework.output import print_line
+from steersman_cli.framework.output import print_line, yaml_option
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target
+from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import LAST_APPLIED
 
 
@@ -51,7 +52,7 @@ def _missing_annotation_error(name: str) -> click.ClickException:
 
 @click.command()
 @click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
-@click.option("-o", "--output", type=click.Choice(["json", "yaml"]), default="yaml", help="Output format.")
+@yaml_option
 @click.pass_obj
 def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> None:
     """Print the last-applied-configuration annotation of an object.

@@ -9,7 +9,7 @@ import click
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.get import all_namespaces_option, fields_option, selector_option
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman_cli.framework.options import F
+from steersman_cli.framework.options import option_group
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
 
 # The parameter names of `selection_options`.
@@ -17,13 +17,10 @@ SELECTION_PARAMETERS = ("files", "recursive", "selector", "field_selector", "all
 Selection = list[tuple[Target, str]]  # targets with exactly one name, each with its namespace
 
 all_option = click.option("--all", "everything", is_flag=True, help="Select all objects of the type in the namespace.")
-
-
-def selection_options(function: F) -> F:
-    """Add the options that select objects. A command passes their values to `select_objects` as one mapping."""
-    for option in (all_option, all_namespaces_option, fields_option, selector_option, recursive_option, files_option):
-        function = option(function)
-    return function
+# A command passes the values of these options to `select_objects` as one mapping.
+selection_options = option_group(
+    files_option, recursive_option, selector_option, fields_option, all_namespaces_option, all_option
+)
 
 
 async def select_objects(

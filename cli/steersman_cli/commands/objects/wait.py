@@ -12,9 +12,9 @@ from steersman.client import AsyncClient
 from steersman_cli.commands.objects.selection import select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.formats.jsonpath import JsonPathError, relaxed, text_of
-from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target, label_of
+from steersman_cli.framework.units import duration_option
 
 Document = dict[str, Any]
 
@@ -63,11 +63,9 @@ def condition_of(text: str) -> Callable[[Document], bool]:
     required=True,
     help="The condition to wait for: condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete.",
 )
-@click.option(
-    "--timeout", default="30s", show_default=True, help="How long to wait before giving up, such as 90s or 5m."
-)
+@duration_option("--timeout", default="30s", text="How long to wait before giving up, such as 90s or 5m.")
 @click.pass_obj
-def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **options: Any) -> int:
+def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: float, **options: Any) -> int:
     """Wait for a condition on one or many objects.
 
     \b
@@ -75,7 +73,6 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
       steer wait pod/web-1 --for condition=Ready
       steer wait pods -l app=web --for delete --timeout 2m
     """
-    limit = seconds_of(timeout)
     for_deletion = goal == "delete"
     test = (lambda _: False) if for_deletion else condition_of(goal)
 
@@ -83,9 +80,9 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
         (name,) = target.names
         try:
             if for_deletion:
-                await client.wait_for_deletion(target.key, name, namespace, timeout=limit)
+                await client.wait_for_deletion(target.key, name, namespace, timeout=timeout)
             elif goal == "create" or not test(await _existing(client, target, name, namespace)):
-                await client.wait(target.key, name, test, namespace, timeout=limit)
+                await client.wait(target.key, name, test, namespace, timeout=timeout)
         except TimeoutError:
             resource = f"{target.info.plural}/{name}"
             raise click.ClickException(f"timed out waiting for the condition on {resource}") from None

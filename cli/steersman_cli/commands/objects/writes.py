@@ -16,7 +16,7 @@ from steersman.manifests import Document
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
-from steersman_cli.framework.options import F
+from steersman_cli.framework.options import F, dry_run_option, option_group
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session, label_of
 from steersman_common.changes import LAST_APPLIED
@@ -108,17 +108,6 @@ async def send_write(session: Session, client: AsyncClient, method: str, request
     return json.loads(answer.object.json)
 
 
-def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
-    """Add `--dry-run`. Set `client` if the command can compute its result without the server."""
-    choices = ["none", "server", "client"] if client else ["none", "server"]
-    text = (
-        "With server, send the request without persisting it. With client, only print the result."
-        if client
-        else "With server, send the request without persisting it."
-    )
-    return click.option("--dry-run", type=click.Choice(choices), default="none", help=text)
-
-
 def write_options(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
     """Add the write options, and pass them to the command as `write_flags`. `manager` is the default field manager."""
 
@@ -148,9 +137,7 @@ def write_options(manager: str, *, client: bool = True, save_config: bool = Fals
         if save_config:
             note = "Save the configuration in the object's annotation, for a later `apply`."
             added.append(click.option("--save-config", is_flag=True, help=note))
-        for option in reversed(added):
-            command = option(command)
-        return command  # type: ignore[return-value]
+        return option_group(*added)(command)  # type: ignore[return-value]
 
     return decorate
 

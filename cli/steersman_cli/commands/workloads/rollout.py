@@ -16,10 +16,10 @@ from steersman_cli.commands.objects.descriptions.workloads import template_text
 from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.commands.workloads.rollout_history import revisions, roll_back
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import print_line, print_rows
 from steersman_cli.framework.session import Session, Target
+from steersman_cli.framework.units import optional_timeout
 
 CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
 Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
@@ -87,12 +87,7 @@ def _qualified_name(workload: Workload) -> str:
     click.option(
         "-w", "--watch/--no-watch", default=True, show_default=True, help="Watch the rollout until it is done."
     ),
-    click.option(
-        "--timeout",
-        type=DURATION,
-        default=0.0,
-        help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
-    ),
+    optional_timeout,
     refusal="no status viewer has been implemented for {kind}",
 )
 def status(watch: bool, timeout: float) -> Step:

@@ -4,7 +4,6 @@ from typing import Any
 
 import click
 import pytest
-from click.testing import CliRunner
 
 from steersman._client.rollouts import rollout_state
 from steersman._mergepatch import create_merge_patch, merge_patch
@@ -17,7 +16,7 @@ from steersman_cli.commands.objects import discovery, label, wait
 from steersman_cli.commands.objects import set as set_command
 from steersman_cli.commands.objects.descriptions import description
 from steersman_cli.commands.workloads import autoscale
-from steersman_cli.framework import durations, output
+from steersman_cli.framework import output
 from steersman_cli.framework.arguments import reorder_arguments
 from steersman_cli.main import run, steer
 from steersman_common.durations import human_duration
@@ -76,26 +75,6 @@ def test_exec_words_split_into_pod_options_and_command() -> None:
     assert (what, command) == (["deploy/web"], ["sh", "-c", "x"])
     assert options == {"stdin": True, "tty": True, "container": "main"}
     assert exec_command._exec_words(("web-1", "hostname"))[2] == ["hostname"]
-
-
-@pytest.mark.parametrize(
-    ("text", "seconds"), [("10s", 10), ("1h30m", 5400), ("5m", 300), ("120", 120), ("0.5", 0.5), ("0", 0)]
-)
-def test_durations(text: str, seconds: float) -> None:
-    assert durations.seconds_of(text) == seconds
-
-
-def test_a_bad_duration_is_refused_with_examples() -> None:
-    with pytest.raises(click.UsageError, match="write it like 500ms, 10s, 5m or 1h30m"):
-        durations.seconds_of("ten")
-
-
-@pytest.mark.parametrize("command", ["wait pod/a --for=delete", "rollout status deploy/a", "delete pod a", "drain a"])
-def test_every_timeout_is_written_alike(command: str) -> None:
-    """A bare number and Go's form get as far as the missing cluster; anything else is misuse."""
-    for text, code in (("60", 1), ("60s", 1), ("1m", 1), ("soon", 2)):
-        result = CliRunner().invoke(steer, ["--config", "/nowhere", *command.split(), "--timeout", text])
-        assert (result.exit_code, "not a duration" in result.output) == (code, code == 2), result.output
 
 
 @pytest.mark.parametrize(

@@ -5,35 +5,17 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import click
 import pytest
 from click.testing import CliRunner
 
-from steersman_cli.commands.apps.package.passthrough import UNPARSED
 from steersman_cli.framework.groups import LazyGroup, summary_of
 from steersman_cli.main import steer
+from tests.commandtree import COMMANDS, DISTINCT, GROUPS, parse
 
 SUMMARY_LIMIT = 100  # characters
-
-
-def walk(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
-    yield path, command
-    if isinstance(command, click.Group):
-        context = click.Context(command)
-        for name in command.list_commands(context):
-            subcommand = command.get_command(context, name)
-            assert subcommand is not None
-            if not subcommand.hidden:
-                yield from walk(subcommand, f"{path} {name}")
-
-
-COMMANDS = dict(walk(steer, "steer"))
-GROUPS = {path: command for path, command in COMMANDS.items() if isinstance(command, click.Group)}
-# Aliases, and the commands that `whatif` shares, appear once.
-DISTINCT = {path: command for command, path in {command: path for path, command in reversed(COMMANDS.items())}.items()}
 
 
 def examples_of(command: click.Command) -> list[list[str]]:
@@ -51,19 +33,6 @@ def examples_of(command: click.Command) -> list[list[str]]:
     return examples
 
 
-def parse(arguments: list[str]) -> list[click.Command]:
-    """Parse a command line without running it; return the commands that it goes through."""
-    command: click.Command = steer
-    context = steer.make_context("steer", list(arguments))
-    chain = [command]
-    while isinstance(command, click.Group) and (rest := [*context._protected_args, *context.args]):
-        name, command, rest = command.resolve_command(context, rest)
-        context = command.make_context(name, rest, parent=context)
-        chain.append(command)
-    assert UNPARSED not in context.meta, "`steer package` does not declare this command or flag"
-    return chain
-
-
 @pytest.fixture
 def any_file_exists(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(click.Path, "convert", lambda self, value, param, ctx: Path(value))
@@ -79,7 +48,7 @@ def test_every_command_has_a_summary_help_for_its_options_and_examples_that_pars
     examples = examples_of(command)
     assert examples
     chains = [parse(example) for example in examples]
-    assert any(command in chain for chain in chains)
+    assert any(context.command is command for chain in chains for context in chain)
 
 
 @pytest.mark.parametrize(

@@ -244,7 +244,7 @@ def test_a_refused_workload_is_reported_to_run_nowhere() -> None:
 @pytest.mark.parametrize("user", [bound(nfs=NFS, claimRef={"namespace": "shop"})[1], workload(volumes=[{"nfs": NFS}])])
 async def test_the_source_does_not_restart_on_a_shared_file_server_without_confirmation(user: Document) -> None:
     source = AsyncMock(get=AsyncMock(side_effect=[[make("Namespace/shop")], [user]]))
-    with pytest.raises(click.ClickException, match="add --yes"):
+    with pytest.raises(click.ClickException, match="pass --yes"):
         await migrate._restart(source, ("shop",), yes=False)
     source.patch.assert_not_called()
 

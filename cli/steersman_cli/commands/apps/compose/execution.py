@@ -24,7 +24,7 @@ from steersman_cli.compose import _oneoff, _transfer
 from steersman_cli.compose._states import Container
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
-from steersman_cli.framework.output import format_option, print_json, print_line, print_warnings
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
@@ -165,7 +165,7 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
         try:
             container = await _oneoff.wait(client, conversion.namespace, name, ("running", "exited"))
             if flags["detach"]:
-                print_json({"name": name}) if flags["output"] == "json" else print_line(name)
+                print_outcome(flags["output"], {"name": name}, name)
                 return 0
             await _relay(client, container, stdin=stdin, terminal=terminal)
             return (await _oneoff.wait(client, conversion.namespace, name, ("exited",))).exit_code or 0
@@ -291,5 +291,5 @@ def cp(invocation: Invocation, source: str, target: str, archive: bool, index: i
         return pods
 
     pods = invocation.run(work)
-    if output == "json":
-        print_json({"containers": pods})
+    if output in DATA_FORMATS:
+        print_data(output, {"containers": pods})

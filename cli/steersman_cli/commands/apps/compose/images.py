@@ -9,7 +9,7 @@ import click
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
 from steersman_cli.commands.apps.image import copy_errors, node_platforms
 from steersman_cli.compose.builds import build_images
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.cluster_registry import ClusterRegistry
@@ -71,11 +71,7 @@ def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
 
 
 def _print_images(names: Sequence[str], verb: str, output: str) -> None:
-    if output == "json":
-        print_json({"images": names})
-        return
-    for name in names:
-        print_line(f"image/{name} {verb}")
+    print_outcome(output, {"images": names}, *(f"image/{name} {verb}" for name in names))
 
 
 @click.command()

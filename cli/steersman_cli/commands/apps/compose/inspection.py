@@ -15,15 +15,22 @@ from steersman_cli.commands.apps.compose.invocation import Invocation, converted
 from steersman_cli.compose import _states
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.storage import object_name
-from steersman_cli.formats.documents import yaml_text
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import (
+    DATA_FORMATS,
+    format_option,
+    print_data,
+    print_line,
+    print_outcome,
+    print_rows,
+)
+from steersman_cli.framework.yamltext import yaml_text
 
 listing_format_option = click.option(
     "-o",
     "--output",
     "--format",
     "output",
-    type=click.Choice(["text", "table", "json"]),
+    type=click.Choice(["text", "table", *DATA_FORMATS]),
     default="text",
     show_default=True,
     help="Output format.",
@@ -120,8 +127,8 @@ def ps(
     ]
     rows.sort(key=lambda row: row["service"])
     published = [str(port) for port in ports if any(row["service"] == port.service for row in rows)]
-    if output == "json":
-        print_json({"containers": rows, "published": published})
+    if output in DATA_FORMATS:
+        print_data(output, {"containers": rows, "published": published})
     elif quiet or only_services:
         for name in dict.fromkeys(row["service" if only_services else "name"] for row in rows):
             if name != "-":
@@ -179,8 +186,8 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
             return await projects_in(client, session.namespace)
 
     rows = session.run(work)
-    if output == "json":
-        print_json({"projects": rows})
+    if output in DATA_FORMATS:
+        print_data(output, {"projects": rows})
     elif quiet:
         for row in rows:
             print_line(row["name"])
@@ -210,10 +217,7 @@ def port(invocation: Invocation, service: str, container_port: int, protocol: st
     )
     if address is None:
         raise click.ClickException(f"port {container_port}/{protocol} of service {service} is not published")
-    if output == "json":
-        print_json({"address": address})
-    else:
-        print_line(address)
+    print_outcome(output, {"address": address}, address)
 
 
 @click.command()
@@ -231,8 +235,8 @@ def config(invocation: Invocation, quiet: bool, only_services: bool, output: str
     project = invocation.project
     if quiet:
         return
-    if output == "json":
-        print_json(list(project.services) if only_services else project.document)
+    if output == "json" or (output == "yaml" and only_services):
+        print_data(output, list(project.services) if only_services else project.document)
     elif only_services:
         for name in project.services:
             print_line(name)
@@ -265,7 +269,7 @@ def convert(invocation: Invocation, target: str | None, output: str) -> None:
         local = local or (target is None and invocation.is_local)
     namespace = invocation.session.namespace or object_name(project.name)
     documents = converted(project, tuple(project.services), local=local, namespace=namespace).documents
-    if output == "json":
-        print_json({"apiVersion": "v1", "kind": "List", "items": documents})
+    if output in DATA_FORMATS:
+        print_data(output, {"apiVersion": "v1", "kind": "List", "items": documents})
     else:
         click.echo("---\n".join(map(yaml_text, documents)), nl=False)

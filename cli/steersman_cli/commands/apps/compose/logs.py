@@ -18,8 +18,8 @@ from steersman.errors import ApiError
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.apps.compose.invocation import Invocation
 from steersman_cli.compose._states import Container
-from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.output import print_warnings
+from steersman_cli.framework.units import WHOLE_SECONDS
 
 POLL_S: Final = 0.5  # interval between checks for new containers
 LAST_LINES_S: Final = 0.5  # how long to wait for more output from running containers when `up` ends
@@ -161,7 +161,7 @@ def logs(
     if tail != "all" and not tail.removeprefix("-").isdecimal():
         raise click.BadParameter(f"{tail!r} is neither a number nor `all`", param_hint="--tail")
     since_time = _time(since)
-    since_seconds = max(1, round(seconds_of(since))) if since and not since_time else None
+    since_seconds = max(1, WHOLE_SECONDS(since)) if since and not since_time else None
     style = LogStyle(-1 if tail == "all" else int(tail), since_seconds, since_time, timestamps, not no_log_prefix)
     selected = invocation.select(services)
 

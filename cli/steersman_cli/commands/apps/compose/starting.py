@@ -18,8 +18,8 @@ from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import SERVICE, Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.output import print_line, print_warnings
+from steersman_cli.framework.units import duration_option
 from steersman_common.cancellation import cancel_and_wait
 
 EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
@@ -41,8 +41,8 @@ wait_option = click.option(
     is_flag=True,
     help="Return when the services are running and healthy, and fail if one exits or is unhealthy.",
 )
-wait_timeout_option = click.option(
-    "--wait-timeout", type=DURATION, default="5m", show_default=True, help="How long to wait for all services to start."
+wait_timeout_option = duration_option(
+    "--wait-timeout", default="5m", text="How long to wait for all services to start."
 )
 
 

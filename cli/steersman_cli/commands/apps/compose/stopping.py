@@ -9,12 +9,13 @@ import click
 from steersman.client import AsyncClient
 from steersman_cli.commands.apps.compose.invocation import Invocation
 from steersman_cli.framework.output import print_line, print_warnings
+from steersman_cli.framework.units import WHOLE_SECONDS
 
 timeout_option = click.option(
     "-t",
     "--timeout",
-    type=click.IntRange(0),
-    help="Seconds that containers get to exit.  [default: their stop_grace_period]",
+    type=WHOLE_SECONDS,
+    help="How long containers get to exit.  [default: their stop_grace_period]",
 )
 
 

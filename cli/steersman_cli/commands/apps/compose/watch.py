@@ -19,7 +19,7 @@ from steersman_cli.compose import _transfer
 from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
-from steersman_cli.framework.output import format_option, print_line, print_warnings
+from steersman_cli.framework.output import json_option, print_line, print_warnings
 
 SCAN_S: Final = 0.5  # interval between scans; changes within one interval are handled together
 
@@ -110,7 +110,7 @@ class Watcher:
 @click.command()
 @click.argument("services", nargs=-1)
 @click.option("--no-up", is_flag=True, help="Do not build and start the services first.")
-@format_option
+@json_option
 @click.pass_obj
 def watch(invocation: Invocation, services: tuple[str, ...], no_up: bool, output: str) -> None:
     """Copy changed files into containers, or rebuild their images, as `develop.watch` says.

@@ -12,7 +12,7 @@ from steersman_cli.commands.apps.package.connection import connect
 from steersman_cli.commands.apps.package.options import flag
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.framework.options import list_option
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import json_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.reports import DEPENDENCY_COLUMNS, SEVERITIES
 
@@ -58,7 +58,7 @@ def template(session: Session, /, name: str, chart: str | None, **flags: Any) ->
 @flag("--strict", text="Fail on warnings too.")
 @flag("--with-subcharts", text="Check the charts in charts/ too.")
 @flag("--quiet", text="Print only warnings and errors.")
-@format_option
+@json_option
 @click.pass_obj
 def lint(session: Session, /, chart: Path, quiet: bool, output: str, **flags: Any) -> int:
     """Check a chart directory for problems.
@@ -69,7 +69,7 @@ def lint(session: Session, /, chart: Path, quiet: bool, output: str, **flags: An
     """
     report = connect(session, needs_cluster=False).lint(chart, dict(flags))
     if output == "json":
-        print_json(report)
+        print_data(output, report)
     else:
         for message in report["messages"]:
             if (severity := SEVERITIES[message["severity"]]) != "INFO" or not quiet:
@@ -85,7 +85,7 @@ def lint(session: Session, /, chart: Path, quiet: bool, output: str, **flags: An
 @click.argument("what", type=click.Choice(["values", "chart", "readme", "crds", "all"]))
 @click.argument("chart")
 @options.source_options
-@format_option
+@json_option
 @click.pass_obj
 def show(session: Session, /, what: str, chart: str, output: str, **flags: Any) -> None:
     """Print a chart's default values, Chart.yaml, README or CRDs.
@@ -96,7 +96,7 @@ def show(session: Session, /, what: str, chart: str, output: str, **flags: Any) 
     """
     text = connect(session, needs_cluster=False).show(what, chart, flags)
     if output == "json":
-        print_json({what: text})
+        print_data(output, {what: text})
     else:
         click.echo(text, nl=False)
 
@@ -105,7 +105,7 @@ def show(session: Session, /, what: str, chart: str, output: str, **flags: Any) 
 @click.argument("action", type=click.Choice(["build", "update", "list"]))
 @click.argument("chart", default=".")
 @flag("--plain-http", text="Use HTTP for OCI registries.")
-@format_option
+@json_option
 @click.pass_obj
 def dependency(session: Session, action: str, chart: str, plain_http: bool, output: str) -> None:
     """Download or list a chart's dependencies.
@@ -119,7 +119,7 @@ def dependency(session: Session, action: str, chart: str, plain_http: bool, outp
     """
     dependencies = connect(session, needs_cluster=False).dependency(action, chart, {"plain_http": plain_http})
     if output == "json":
-        print_json({"dependencies": dependencies})
+        print_data(output, {"dependencies": dependencies})
         return
     columns = DEPENDENCY_COLUMNS
     print_rows([[column.upper() for column in columns], *([entry[key] for key in columns] for entry in dependencies)])

@@ -8,21 +8,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from functools import reduce
-from typing import Any, TypeVar
 
 import click
 
-from steersman_cli.framework.durations import seconds_of
-from steersman_cli.framework.options import list_option, parse_pairs
+from steersman_cli.framework.options import DRY_RUN_MODES, F, dry_run_flag, list_option, option_group, parse_pairs
+from steersman_cli.framework.units import duration_option
 from steersman_cli.packages.helm import Flags
-
-F = TypeVar("F", bound=Callable[..., Any])
-
-
-def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
-    """Several options as one decorator."""
-    return lambda command: reduce(lambda decorated, option: option(decorated), reversed(options), command)
 
 
 def flag(*names: str, text: str) -> Callable[[F], F]:
@@ -37,7 +28,7 @@ def _file_option(name: str, text: str) -> Callable[[F], F]:
     return click.option(name, type=click.Path(exists=True, dir_okay=False, resolve_path=True), help=text)
 
 
-access_options = _options(
+access_options = option_group(
     click.option("--username", help="Username for the chart repository."),
     click.option("--password", help="Password for the chart repository."),
     flag("--pass-credentials", text="Send the credentials to all domains."),
@@ -46,7 +37,7 @@ access_options = _options(
     _file_option("--key-file", "Key of the client certificate."),
     flag("--insecure-skip-tls-verify", text="Do not verify the repository's certificate."),
 )
-source_options = _options(
+source_options = option_group(
     click.option("--repo", default="", metavar="URL", help="URL of the chart repository."),
     click.option("--version", default=None, help="Chart version or version range.  [default: the latest]"),
     flag("--devel", text="Consider pre-release versions too."),
@@ -55,7 +46,7 @@ source_options = _options(
     flag("--verify", text="Verify the chart's signature."),
     click.option("--keyring", metavar="FILE", help="Public keys for --verify.  [default: ~/.gnupg/pubring.gpg]"),
 )
-values_options = _options(
+values_options = option_group(
     list_option(
         "-f",
         "--values",
@@ -68,23 +59,21 @@ values_options = _options(
     _set_option("--set-literal", "A.B=TEXT", "Set a string value that may contain commas and backslashes."),
 )
 schema_option = flag("--skip-schema-validation", text="Do not validate the values against values.schema.json.")
-chart_options = _options(
+chart_options = option_group(
     source_options,
     values_options,
     schema_option,
     flag("--dependency-update", text="Download the chart's dependencies if they are missing."),
     flag("--enable-dns", text="Allow DNS lookups in templates."),
 )
-reuse_options = _options(
+reuse_options = option_group(
     flag("--reuse-values", text="Start from the values of the previous revision."),
     flag("--reset-values", text="Start from the chart's default values, even if no values are given."),
     flag("--reset-then-reuse-values", text="Start from the new chart's defaults and the previously supplied values."),
 )
 hooks_option = flag("--no-hooks", text="Skip the chart's hooks.")
-timeout_option = click.option(
-    "--timeout", default="5m", show_default=True, help="How long to wait for resources and hooks."
-)
-waiting_options = _options(
+timeout_option = duration_option("--timeout", default="5m", text="How long to wait for resources and hooks.")
+waiting_options = option_group(
     flag("--wait", text="Wait until all resources are ready or deleted. --wait=legacy waits as Helm 3 did."),
     click.option(
         "--wait-strategy", type=click.Choice(["watcher", "legacy", "hookOnly"]), hidden=True, help="See --wait."
@@ -92,7 +81,7 @@ waiting_options = _options(
     timeout_option,
     hooks_option,
 )
-applying_options = _options(
+applying_options = option_group(
     waiting_options,
     flag("--wait-for-jobs", text="With --wait, also wait until all Jobs have completed."),
     flag("--force-replace", "--force", text="Replace resources instead of patching them. Needs --server-side=false."),
@@ -103,12 +92,10 @@ applying_options = _options(
         default="auto",
         help="Whether to use server-side apply.  [default: yes for a new release, otherwise as before]",
     ),
-    flag("--dry-run", text="Simulate the command. With --dry-run=client, templates cannot look up objects."),
-    click.option(
-        "--dry-run-strategy", type=click.Choice(["none", "client", "server"]), hidden=True, help="See --dry-run."
-    ),
+    dry_run_flag("Simulate the command. With --dry-run=client, templates cannot look up objects."),
+    click.option("--dry-run-strategy", type=click.Choice(DRY_RUN_MODES), hidden=True, help="See --dry-run."),
 )
-revision_options = _options(
+revision_options = option_group(
     click.option(
         "--history-max",
         type=click.IntRange(0),
@@ -119,7 +106,7 @@ revision_options = _options(
     ),
     flag("--cleanup-on-fail", text="If the command fails, delete the resources that it created."),
 )
-installing_options = _options(
+installing_options = option_group(
     chart_options,
     applying_options,
     flag(
@@ -145,7 +132,7 @@ installing_options = _options(
 def helm_flags(parameters: Flags) -> Flags:
     """Convert the parameters of a command that changes a release to the values that Helm takes."""
     flags = dict(parameters)
-    flags["timeout"] = f"{math.ceil(seconds_of(flags['timeout']))}s"
+    flags["timeout"] = f"{math.ceil(flags['timeout'])}s"
     if "wait" in flags:
         flags["wait"] = flags.pop("wait_strategy") or ("watcher" if flags["wait"] else "hookOnly")
     if "dry_run_strategy" in flags:

@@ -10,9 +10,9 @@ import click
 from steersman_cli.commands.apps.package.connection import connect
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.commands.apps.package.releases import print_release
-from steersman_cli.formats.documents import yaml_text
-from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.output import json_option, print_data, print_rows
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.yamltext import yaml_text
 from steersman_cli.packages.helm import Release
 
 
@@ -20,7 +20,7 @@ from steersman_cli.packages.helm import Release
 @click.option("-A", "--all-namespaces", is_flag=True, help="List releases in all namespaces.")
 @click.option("-f", "--filter", "pattern", metavar="REGEX", help="List only the releases whose names match.")
 @click.option("-q", "--short", is_flag=True, help="Print only the names.")
-@format_option
+@json_option
 @click.pass_obj
 def list_packages(session: Session, all_namespaces: bool, pattern: str | None, short: bool, output: str) -> None:
     """List releases, including failed ones.
@@ -33,7 +33,7 @@ def list_packages(session: Session, all_namespaces: bool, pattern: str | None, s
         {"all_namespaces": all_namespaces, "filter": pattern}, detailed=output == "json"
     )
     if output == "json":
-        print_json({"packages": releases})
+        print_data(output, {"packages": releases})
     elif short:
         print_rows([[release["name"]] for release in releases])
     else:
@@ -42,7 +42,7 @@ def list_packages(session: Session, all_namespaces: bool, pattern: str | None, s
 
 @click.command(cls=HelmCommand)
 @click.argument("name")
-@format_option
+@json_option
 @click.pass_obj
 def history(session: Session, name: str, output: str) -> None:
     """List the revisions of a release.
@@ -55,7 +55,7 @@ def history(session: Session, name: str, output: str) -> None:
     if not releases:
         raise click.ClickException("release: not found")
     if output == "json":
-        print_json({"revisions": releases})
+        print_data(output, {"revisions": releases})
         return
     _print_releases(releases)
 
@@ -72,7 +72,7 @@ def _print_releases(releases: list[Release], *first: str) -> None:
 @click.command(cls=HelmCommand)
 @click.argument("name")
 @click.option("--revision", type=int, help="Revision to show.  [default: the latest]")
-@format_option
+@json_option
 @click.pass_obj
 def status(session: Session, name: str, revision: int | None, output: str) -> None:
     """Show the status and notes of a release.
@@ -90,7 +90,7 @@ def status(session: Session, name: str, revision: int | None, output: str) -> No
 @click.argument("name")
 @click.option("--revision", type=int, help="Revision to read.  [default: the latest]")
 @click.option("-a", "--all", "computed", is_flag=True, help="Include the chart's default values.")
-@format_option
+@json_option
 @click.pass_obj
 def get_(session: Session, what: str, name: str, revision: int | None, computed: bool, output: str) -> None:
     """Print the values, manifest, notes, hooks or metadata of a release.
@@ -111,7 +111,7 @@ def get_(session: Session, what: str, name: str, revision: int | None, computed:
     else:
         part = helm.get(what, name, revision, computed=computed)
     if output == "json":
-        print_json(part)
+        print_data(output, part)
     else:
         click.echo(part if isinstance(part, str) else yaml_text(part), nl=what in ("manifest", "notes"))
 

@@ -15,8 +15,8 @@ from steersman_cli.commands.apps.package.connection import Backend, connect
 from steersman_cli.commands.apps.package.options import flag, helm_flags
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.commands.insight.diff import Pair, differ, identity, unified
-from steersman_cli.framework.options import list_option
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.options import dry_run_flag, list_option
+from steersman_cli.framework.output import json_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.fieldmanager import rename_earlier_manager
 from steersman_cli.packages.helm import Flags, Release
@@ -24,7 +24,7 @@ from steersman_cli.packages.helm import Flags, Release
 
 def print_release(release: Mapping[str, Any], what: str, output: str, *, hide_notes: bool = False) -> None:
     if output == "json":
-        print_json(release)
+        print_data(output, release)
         return
     chart = f"{release['chart_name']} {release['chart_version']}"
     print_line(f"package/{release['name']} {what}: {chart}, revision {release['revision']}")
@@ -84,7 +84,7 @@ def _objects(release: Release) -> dict[Any, Any]:
 @click.argument("chart")
 @options.installing_options
 @flag("--replace", text="Reuse the name of a release that failed, or that was uninstalled with --keep-history.")
-@format_option
+@json_option
 @click.pass_obj
 def install(session: Session, /, name: str, chart: str, output: str, **flags: Any) -> None:
     """Install a chart as the release NAME.
@@ -106,7 +106,7 @@ def install(session: Session, /, name: str, chart: str, output: str, **flags: An
 @options.installing_options
 @options.reuse_options
 @options.revision_options
-@format_option
+@json_option
 @click.pass_obj
 def upgrade(session: Session, /, name: str, chart: str, output: str, **flags: Any) -> None:
     """Upgrade a release to a new chart version or new values.
@@ -150,7 +150,7 @@ def diff(session: Session, /, name: str, chart: str, **flags: Any) -> int:
 @click.argument("revision", type=int, required=False)
 @options.applying_options
 @options.revision_options
-@format_option
+@json_option
 @click.pass_obj
 def rollback(session: Session, /, name: str, revision: int | None, output: str, **flags: Any) -> None:
     """Roll back a release to REVISION, or to the previous revision.
@@ -186,8 +186,8 @@ def rollback(session: Session, /, name: str, revision: int | None, output: str, 
     help="How to delete the dependents of the release's resources.",
 )
 @click.option("--description", help="Description of the revision.")
-@flag("--dry-run", text="Simulate the command.")
-@format_option
+@dry_run_flag("Simulate the command.")
+@json_option
 @click.pass_obj
 def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags: Any) -> None:
     """Uninstall releases and delete their resources.
@@ -205,7 +205,7 @@ def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags:
         if output == "text":
             print_line(f"package/{name} uninstalled{' (dry run)' if flags['dry_run'] else ''}")
     if output == "json":
-        print_json({"packages": names})
+        print_data(output, {"packages": names})
 
 
 @click.command(cls=HelmCommand)
@@ -213,7 +213,7 @@ def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags:
 @flag("--logs", text="Print the logs of the test pods.")
 @list_option("--filter", metavar="name=TEST", text="Run only this test, or skip it with !name=TEST.")
 @options.timeout_option
-@format_option
+@json_option
 @click.pass_obj
 def test(session: Session, /, name: str, output: str, **flags: Any) -> None:
     """Run the tests of a release.
@@ -227,7 +227,7 @@ def test(session: Session, /, name: str, output: str, **flags: Any) -> None:
             raise click.BadParameter(f"{text}: write name=TEST or !name=TEST", param_hint="--filter")
     result = connect(session).test(name, helm_flags(flags))
     if output == "json":
-        print_json(result)
+        print_data(output, result)
         return
     if flags["logs"]:
         click.echo(result.get("logs", ""))

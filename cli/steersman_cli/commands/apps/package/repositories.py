@@ -9,7 +9,7 @@ import click
 
 from steersman_cli.commands.apps.package.options import access_options
 from steersman_cli.commands.apps.package.passthrough import HelmGroup
-from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.output import json_option, print_data, print_line, print_rows
 from steersman_cli.packages import repositories
 from steersman_cli.packages.helm import ACCESS_FLAGS
 
@@ -55,7 +55,7 @@ def add_repository(name: str, url: str, password_stdin: bool, **access: Any) -> 
 
 
 @repo.command("list")
-@format_option
+@json_option
 def list_repositories(output: str) -> None:
     """List the chart repositories.
 
@@ -65,7 +65,7 @@ def list_repositories(output: str) -> None:
     """
     entries = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
     if output == "json":
-        print_json({"repositories": entries})
+        print_data(output, {"repositories": entries})
         return
     print_rows([["NAME", "URL"], *([entry["name"], entry["url"]] for entry in entries)])
 

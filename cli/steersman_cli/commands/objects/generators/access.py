@@ -13,9 +13,9 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.generators import AsyncBuilder, generator, meta
 from steersman_cli.commands.objects.writes import send_write
 from steersman_cli.formats.documents import output_option, print_documents
-from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.options import F, list_option, parse_pairs
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.units import duration_option
 
 GROUP: Final = "rbac.authorization.k8s.io"
 VERBS: Final = frozenset(
@@ -260,11 +260,8 @@ def serviceaccount(name: str) -> Document:
 @click.command()
 @click.argument("names", nargs=-1, metavar="SERVICEACCOUNT")
 @list_option("--audience", "audiences", text="Audience of the token.  [default: the API server]")
-@click.option(
-    "--duration",
-    type=DURATION,
-    default=0.0,
-    help="Requested lifetime of the token, such as 10m. 0 uses the server's default.",
+@duration_option(
+    "--duration", default=0.0, text="Requested lifetime of the token, such as 10m. 0 uses the server's default."
 )
 @click.option(
     "--bound-object-kind",

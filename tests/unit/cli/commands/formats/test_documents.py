@@ -4,7 +4,8 @@ import click
 import pytest
 
 from steersman import goyaml
-from steersman_cli.formats.documents import _OutputFormat, print_documents, yaml_text
+from steersman_cli.formats.documents import _OutputFormat, print_documents
+from steersman_cli.framework.yamltext import yaml_text
 
 POD = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "a", "managedFields": [{}]}}
 
