@@ -12,4 +12,5 @@ The systemd units are the only record of a host's configuration: later runs read
     member.py, agent.py, units.py         the two servers
     founding.py                           whether a member creates a cluster or joins one
     release.py, packing.py                releases on a host, and release archives
+    interpreter.py                        the Python of a release
 """

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from installer import packing, units
+from installer import interpreter, packing, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
 from installer.packing import Release
@@ -49,7 +49,7 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
     directory = host.layout.releases / release.id
     if (directory / packing.VERSION_FILE).exists():
         return directory
-    python = find_python(release)
+    python = interpreter.find(release)
     host.directory(host.layout.releases)
     partial = directory.with_name(f"{release.id}.part")
     for incomplete in (partial, directory):
@@ -69,25 +69,6 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
     return directory
 
 
-def find_python(release: Release) -> Path:
-    """The interpreter for a release on this host. Raises InstallError."""
-    native, needed = packing.Platform.native(), release.platform
-    system, running = Path(f"/usr/bin/python{needed.python}"), Path(sys.executable).resolve()
-    if needed.architecture == native.architecture and system.exists():
-        return system
-    if needed != native:
-        raise InstallError(
-            f"the release was built for {needed}, but this host has {native}: build it with `scripts/build-release "
-            f"--python {native.python} --arch {native.architecture}`"
-        )
-    if any(map(running.is_relative_to, units.HIDDEN_FROM_MEMBER)):
-        raise InstallError(
-            f"services cannot use the Python in {running.parent}, because it is in a private directory: install "
-            "Steersman with the system's Python, or with one in /opt or /usr/local"
-        )
-    return running
-
-
 def compile_bytecode(directory: Path) -> None:
     """Compile what the servers import, unless the release came compiled. Raises InstallError."""
     if not (directory / packing.COMPILED_FILE).exists():
@@ -100,6 +81,12 @@ def compile_bytecode(directory: Path) -> None:
 def check_flags(directory: Path, unit: str, flags: Flags) -> None:
     """Raise InstallError unless a release's server accepts these flags. The server parses them even with --help."""
     program = directory / "bin" / unit.replace("steersman", "steer")
+    python = program.with_name("python3")
+    if python.is_symlink() and not python.exists():
+        raise InstallError(
+            f"release {directory.name} cannot run, because {python.readlink()} was removed: pass an archive of that "
+            "version for the host's current Python, from `scripts/build-release --python VERSION`"
+        )
     try:
         run(program, "run", *flags.words, "--help")
     except InstallError as error:
@@ -124,6 +111,8 @@ def activate(host: Host, directory: Path, previous: Path | None = None) -> None:
         previous = before
     if previous is not None:
         host.link(layout.previous, layout.releases / previous.name)
+    for kept in (directory, layout.previous):
+        interpreter.save(host, kept.resolve())
     host.link(layout.current, directory, restart=[units.MEMBER, units.AGENT])
     host.directory(PROGRAMS_DIRECTORY)
     for program in packing.PROGRAMS:

@@ -25,9 +25,11 @@ from installer import agent, firewall, member, packing, release, services, syste
 from installer import rollback as saved
 from installer.flags import Flags
 from installer.host import Host, InstallError
+from installer.hostfacts import PYTHONS
 from installer.packing import Release
 from installer.settings import Settings
 from installer.units import AGENT, MEMBER, PODS
+from node.checks.python import HOST_LINKS
 from steersman import Client
 from steersman.clock import SystemClock, parse_time, rfc3339
 from steersman.errors import ApiError
@@ -48,6 +50,11 @@ INSTALLER_PACKAGE: Final = "lib/*/site-packages/steersman_servers/installer"
 FIND_INSTALLER: Final = (
     f'{FIND_CURRENT}; for package in "$current"/{INSTALLER_PACKAGE} "${{current%/*}}"/releases/*/{INSTALLER_PACKAGE}; '
     'do if [ -d "$package" ]; then current=${package%/lib/*}; break; fi; done'
+)
+# Prints the path of the host's default Python if the release's own was removed.
+NEW_PYTHON: Final = (
+    f'{FIND_CURRENT}; cd "$current/{HOST_LINKS}" 2>/dev/null || exit 0; '
+    "[ -e python3 ] && [ -e stdlib ] || readlink -f /usr/bin/python3"
 )
 
 
@@ -325,9 +332,13 @@ def over_ssh(
             )
         return done.stdout.decode()
 
+    def platform_of(name: str) -> packing.Platform:
+        python = on(name, NEW_PYTHON).strip().rpartition("/python")[2]
+        return installed[name].platform._replace(python=python) if python in PYTHONS else installed[name].platform
+
     results: list[dict[str, Any]] = []
     installed = {name: Release.parse(on(name, f'{FIND_CURRENT}; {AS_ROOT} cat "$current/VERSION"')) for name in hosts}
-    archives = {name: packing.archive_for(archive, installed[name].platform) for name in hosts} if archive else {}
+    archives = {name: packing.archive_for(archive, platform_of(name)) for name in hosts} if archive else {}
     upgrade = f"cluster upgrade --timeout {timeout_s:g}s -o json"
     read_links = (
         f'{FIND_CURRENT}; for link in current previous; do basename "$(readlink -m "${{current%/*}}/$link")"; done'

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import socket
 from contextlib import suppress
@@ -24,6 +25,7 @@ from node.checks import (
     limits,
     ports,
     processes,
+    python,
     resolver,
     runtime,
     storage,
@@ -141,6 +143,9 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
             *_check_certificate(agent, time),
         ]
     findings += limits.judge_memory(limits.read_memory(), machine, SPARE_MEMORY)
+    unit = read_text(UNIT_DIRECTORY / f"{UNITS[servers[0].program]}.service")
+    if release := re.search(r'^ExecStart="?(/.+/current)/bin/steer-', unit, re.MULTILINE):
+        findings += python.check(Path(release[1]))
     for server in servers:
         findings += _check_location(server)
         sockets = ports.read({port.number for port in server.ports})

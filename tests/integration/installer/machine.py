@@ -216,6 +216,7 @@ class Machine:
             "system.CHRONY_FILE": self.root / "chrony",
             "system.VAGRANT_HOME": self.root / "vagrant",
             "firewall.hostfacts.interfaces": list,
+            "interpreter.save": lambda *_: None,
             "system._install": lambda *_: None,
             "system.packages.find": lambda _: None,
             "preflight.check_host": lambda *_: None,
