@@ -15,7 +15,7 @@ def test_the_client_and_the_member_accept_what_go_accepts(text, seconds):
 
 
 def test_a_number_needs_no_unit_only_where_there_is_a_default():
-    assert (DURATION("90"), seconds_of("1m30"), parse_seconds("--node-lease", "2.5")) == (90, 90, 2.5)
+    assert (DURATION("90"), DURATION("1m30"), parse_seconds("--node-lease", "2.5")) == (90, 90, 2.5)
     with pytest.raises(ValueError, match="not a duration"):
         parse_duration("90")
 
