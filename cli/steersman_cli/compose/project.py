@@ -21,7 +21,10 @@ RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 
 DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 TIMEOUT_S: Final = 60.0
-_OUT_OF_MEMORY: Final = re.compile(r"^fatal error: .*(out of|cannot allocate) memory", re.MULTILINE)  # Go's runtime
+# How Go's runtime dies at a memory limit. Its garbage collector does not check every allocation, and then crashes.
+_OUT_OF_MEMORY: Final = re.compile(
+    r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|SIGSEGV: segmentation"
+)
 
 
 class ProjectError(Exception):
@@ -186,7 +189,7 @@ def _run_compose(*words: str, stdin: str, quiet: bool = False) -> str:
                 process.kill()
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ProjectError(f"cannot run docker-compose: {error}") from None
-    if process.returncode and _OUT_OF_MEMORY.search(errors):
+    if process.returncode not in (0, 1) and _OUT_OF_MEMORY.search(errors):
         raise ProjectError(
             f"reading the Compose files takes more than {_limits.MEMORY_LIMIT >> 20} MiB of memory: look for nested "
             "YAML aliases and large port ranges, also in the files of `include` and `extends`"

@@ -78,3 +78,12 @@ def test_a_file_that_only_docker_compose_finds_cannot_exhaust_the_memory(
     (tmp_path / ".env").write_text("PART=aliases")
     with pytest.raises(project.ProjectError, match="more than 128 MiB of memory"):
         load(tmp_path, "include: ['${PART}.yaml']")
+
+
+@pytest.mark.parametrize("last_words", ["SIGSEGV: segmentation violation", "runtime/cgo: pthread_create failed"])
+def test_each_way_to_die_at_the_memory_limit_is_explained(tmp_path, monkeypatch, last_words) -> None:
+    (program := tmp_path / "docker-compose").write_text(f"#!/bin/sh\necho '{last_words}' >&2; exit 2\n")
+    program.chmod(0o755)
+    monkeypatch.setattr(project._program, "find", lambda: program)
+    with pytest.raises(project.ProjectError, match="MiB of memory"):
+        load(tmp_path, "services: {}")
