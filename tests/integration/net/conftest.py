@@ -139,7 +139,8 @@ class World:
 
     def build(self, hosts: int, with_dns: Container[int] = ()) -> None:
         self.netns(self.switch)
-        ip("link", "add", "sw0", "type", "bridge", netns=self.switch)
+        # Without a fixed MAC, a bridge takes its ports' lowest, and forgets its neighbours whenever that changes.
+        ip("link", "add", "sw0", "address", "02:00:00:00:77:fe", "type", "bridge", netns=self.switch)
         ip("link", "set", "sw0", "up", netns=self.switch)
         for number in range(1, hosts + 1):
             host = Host(number, self.prefix, self.folder, with_dns, self.ip_family)
