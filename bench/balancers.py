@@ -90,6 +90,8 @@ def _kill_announcer(topology: Topology, policy: str) -> tuple[int, int, float]:
         cluster.start(topology, topology.host(announcer))
         client.wait(Node, announcer, lambda node: node.ready, timeout=60)
     summary = json.loads(output)
+    if not summary["recovered"]:
+        raise TimeoutError(f"the address did not answer {AFTER_S:g} s after its node died")
     return summary["requests"] - summary["answered"], summary["requests"], summary["silence"]
 
 
@@ -110,7 +112,8 @@ def main() -> None:
     answers = asyncio.run(_load(address, float(seconds)))
     ends = sorted(began + took for began, took, answered in answers if answered)
     silence = max((after - before for before, after in itertools.pairwise(ends)), default=0.0)
-    print(json.dumps({"requests": len(answers), "answered": len(ends), "silence": silence}))
+    recovered = bool(ends) and CLOCK.monotonic() - ends[-1] < MOVED_S
+    print(json.dumps({"requests": len(answers), "answered": len(ends), "silence": silence, "recovered": recovered}))
 
 
 if __name__ == "__main__":

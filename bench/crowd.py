@@ -56,18 +56,20 @@ class Crowd:
         return report
 
     async def connected(self) -> float:
-        """Return the seconds until all nodes have a session, or LIMIT_S if that takes too long."""
+        """Return the seconds until all nodes have a session. Raises TimeoutError."""
         began = CLOCK.monotonic()
         while (await self.ask())["connected"] < self._count:
             if CLOCK.monotonic() - began > LIMIT_S:
-                return LIMIT_S
+                raise TimeoutError(f"not all {self._count} nodes had a session after {LIMIT_S:g} s")
             await asyncio.sleep(0.2)
         return CLOCK.monotonic() - began
 
     async def recovered(self) -> tuple[float, int]:
         """After a member dies, return the seconds until all heartbeats are answered again, and the number of lost sessions."""
         began, lost = CLOCK.monotonic(), self.lost
-        while (await self.ask())["oldest_answer"] < began and CLOCK.monotonic() - began < LIMIT_S:
+        while (await self.ask())["oldest_answer"] < began:
+            if CLOCK.monotonic() - began > LIMIT_S:
+                raise TimeoutError(f"some heartbeats were still unanswered {LIMIT_S:g} s after the member died")
             await asyncio.sleep(0.2)
         return CLOCK.monotonic() - began, self.lost - lost
 
