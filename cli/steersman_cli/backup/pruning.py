@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from steersman.clock import rfc3339
@@ -100,6 +100,14 @@ def last_copies(
     return needed
 
 
+def _successors(backups: Sequence[Summary], doomed: Container[str], needed: Container[str]) -> list[Summary]:
+    """The backups of one cluster that take the place of its doomed ones."""
+    if not (statuses := {backup.status for backup in backups if backup.id in doomed}):
+        return []
+    newest = {b.status: b for b in backups if b.id not in doomed and b.status in (COMPLETE, *statuses)}
+    return [backup for backup in backups if backup.id in needed or backup in newest.values()]
+
+
 def _check_before_deleting(restic: Restic, successors: Sequence[catalog.Backup]) -> None:
     """Raise BackupError if the repository or a newer backup is damaged. Only the old backups may be restorable then."""
     try:
@@ -125,8 +133,8 @@ def prune(
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
     A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
-    Each cluster's newest complete backup is read first, unless its ID is `verified`. So is its newest partial backup,
-    if a partial one expires.
+    Each cluster's newest complete backup is read first, unless its ID is `verified`. So are the last copies of its
+    claims, and its newest partial backup if a partial one expires.
     """
     restic_snapshots, backups = catalog.inventory(restic)
     backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
@@ -138,6 +146,7 @@ def prune(
     for backup in backups:
         if backup.status != DAMAGED:
             clusters[backup.cluster, backup.cluster_uid].append(backup)
+    needed = set[str]()
     for (_, uid), intact in clusters.items():
         if len(intact) <= keep:
             continue
@@ -147,17 +156,15 @@ def prune(
             doomed[backup_id] = list(catalog.archives_of(restic_snapshots, backup_id).values())
         saved = of_kind(objects, "PersistentVolumeClaim")
         for backup_id, reason in last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())]).items():
+            needed.add(backup_id)
             if doomed.pop(backup_id, None):
                 restic.warn(f"backup {backup_id} is kept, because {reason}")
     if dry_run:
         return sorted(doomed)
     if doomed:
-        losing = (intact for intact in clusters.values() if any(backup.id in doomed for backup in intact))
-        statuses = {COMPLETE, *(backup.status for backup in backups if backup.id in doomed)}
-        kept = (b for intact in losing for b in intact if b.id not in doomed and b.status in statuses)
-        newest = {(b.cluster, b.cluster_uid, b.status): b for b in kept}
+        successors = (b for intact in clusters.values() for b in _successors(intact, doomed, needed))
         _check_before_deleting(
-            restic, [catalog.open_listed(restic, b, restic_snapshots) for b in newest.values() if b.id != verified]
+            restic, [catalog.open_listed(restic, b, restic_snapshots) for b in successors if b.id != verified]
         )
     # Manifests first: if this is interrupted, no listed backup lacks its archives.
     manifests = [backup.snapshot for backup in backups if backup.id in doomed]

@@ -272,3 +272,19 @@ def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
     ahead, right, behind = (save(restic, hours).id for hours in (50_000, 1, -50_000))
     assert [backup.id for backup in catalog.list_backups(restic)] == [ahead, right, behind]
     assert pruning.prune(restic, 2, NOW, dry_run=True) == [ahead]
+
+
+def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: Restic) -> None:
+    claim = {"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": "pvc"}}
+    for number in (1, 2, 3):
+        manifest = manifest_of(number)
+        manifest.cluster_uid = "first"
+        if number < 3:
+            with catalog.writing(restic, manifest, "pvc.tar", PROGRESS) as writer:
+                writer.write(random.Random(number).randbytes(number * 100_000))
+            manifest.volumes = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)]
+        catalog.finish(restic, manifest, FILES, PROGRESS)
+    with largest_pack(restic).open("r+b") as file:
+        os.pwrite(file.fileno(), b"bit rot", 1000)
+    with pytest.raises(BackupError, match="No backup was deleted"):
+        pruning.prune(restic, 1, NOW, dry_run=False, claims={"first": [claim]})
