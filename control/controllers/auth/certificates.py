@@ -146,7 +146,7 @@ def _remaining_s(request: CertificateSigningRequest, now: dt.datetime) -> float:
     decided = [c for c in request.status.conditions if c.type in (APPROVED, DENIED, FAILED)]
     since = max((c.last_update_time or "" for c in decided), default="") or request.metadata.creation_timestamp
     ttl_s = DECIDED_S if decided else PENDING_S
-    if is_future(since, now):  # the approver's clock may be the wrong one
+    if is_future(since, now) or (since or "") < (request.metadata.creation_timestamp or ""):  # the approver's clock
         since, ttl_s = request.metadata.creation_timestamp, PENDING_S + DECIDED_S
     return ttl_s - elapsed_s(since, now) if since else ttl_s
 

@@ -188,3 +188,9 @@ def test_an_approval_in_the_future_expires_by_the_requests_creation(created: str
     document = {"metadata": {"creationTimestamp": created}, "status": {"conditions": [approval]}}
     remaining_s = _remaining_s(CertificateSigningRequest.from_dict(document), parse_time("2026-01-01T02:00:00Z"))
     assert (remaining_s > 0) == is_kept
+
+
+def test_an_approval_by_a_slow_clock_does_not_expire_the_request() -> None:
+    approval = {"type": "Approved", "status": "True", "lastUpdateTime": "2020-01-01T00:00:00Z"}
+    document = {"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"conditions": [approval]}}
+    assert _remaining_s(CertificateSigningRequest.from_dict(document), parse_time("2026-01-01T02:00:00Z")) > 0
