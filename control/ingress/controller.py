@@ -259,7 +259,10 @@ class IngressController:
             holds(gateways.listeners),
         )
         if claims or ports or self._ledger_store.exists:
-            await self._ledger_store.save(replace(self._ledger, seniority=ownership.contested_seniority()))
+            await self._ledger_store.save(
+                replace(self._ledger, seniority=ownership.contested_seniority()),
+                has_listener_sets=any(entry.owner is not entry.gateway for entry in gateways.listeners),
+            )
         await self._keep_services(gateways)
         await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
 

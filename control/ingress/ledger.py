@@ -65,10 +65,11 @@ class LedgerStore:
             log.warning("ignoring the damaged ConfigMap %s/%s: %s", NAMESPACE, NAME, error)
         return self._stored or Ledger()
 
-    async def save(self, ledger: Ledger) -> None:
+    async def save(self, ledger: Ledger, *, has_listener_sets: bool = True) -> None:
         """Write the ledger if it changed. A failure is logged, and the next call tries again."""
         ledger = msgspec.structs.replace(ledger, seniority=dict(islice(ledger.seniority.items(), MAX_CLAIMS)))
-        if len(ledger.listeners or ()) > MAX_LISTENERS:
+        needs_no_upgrade = not has_listener_sets and msgspec.structs.replace(ledger, listeners=None) == self._stored
+        if needs_no_upgrade or len(ledger.listeners or ()) > MAX_LISTENERS:
             ledger = msgspec.structs.replace(ledger, listeners=None)
         if ledger == self._stored:
             return

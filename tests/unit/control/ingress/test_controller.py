@@ -285,3 +285,13 @@ async def test_a_deleted_shared_service_is_recreated(plane: Plane) -> None:
     await comes(lambda: reached_at(plane, "a"))
     await plane.client.delete("services", proxyservice.NAME, "kube-system")
     await comes(lambda: services(plane), [proxyservice.NAME])
+
+
+async def test_an_older_versions_ledger_is_unchanged_until_a_listener_set_exists() -> None:
+    async with running_plane() as plane:
+        await plane.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})
+        store = ledger.LedgerStore(plane.client)
+        await store.save(ledger.Ledger())
+        for has_sets, stored in ((False, None), (True, frozenset())):
+            await store.save(ledger.Ledger(listeners=frozenset()), has_listener_sets=has_sets)
+            assert (await store.load()).listeners == stored
