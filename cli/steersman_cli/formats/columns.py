@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from steersman import quantity
-from steersman_cli.formats.jsonpath import JsonPathError, Template, relaxed
+from steersman_common.jsonpath import JsonPathError, Template, relaxed
 
 Document = dict[str, Any]
 

@@ -15,7 +15,7 @@ from control.registry.custom import jsonpath
 from control.registry.fielderrors import ErrorList, at
 from control.registry.resources import Column, Document
 from control.registry.tables import age, created
-from steersman_cli.formats.jsonpath import Budget
+from steersman_common.jsonpath import Budget
 
 Columns = Sequence[Mapping[str, Any]]
 

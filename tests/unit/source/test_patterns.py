@@ -17,9 +17,9 @@ FLAGS_POSITION = {"compile": 1, "split": 3, "sub": 4, "subn": 4}
 FLAGS_POSITION |= dict.fromkeys(("match", "fullmatch", "search", "findall", "finditer"), 2)
 # These modules read only the flags and build files of the user who runs `steer`, who can stall nobody else.
 OWN_INPUT = tuple(
-    f"steersman_cli.{name}"
-    for name in ("formats.columns", "formats.gotemplate", "formats.jsonpath", "images.dockerfile", "images.ignore")
+    f"steersman_cli.{name}" for name in ("formats.columns", "formats.gotemplate", "images.dockerfile", "images.ignore")
 )
+OWN_INPUT += ("steersman_common.jsonpath",)  # a member passes it at most 1,024 characters
 # For each pattern that is a variable, an expression for its possible values.
 TABLES = {
     ("control.cel.formats", "pattern"): "compiled_by(__file__)",

@@ -11,10 +11,10 @@ from steersman._client.waits import has_condition
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.selection import select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
-from steersman_cli.formats.jsonpath import JsonPathError, relaxed, text_of
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target, label_of
 from steersman_cli.framework.units import duration_option
+from steersman_common.jsonpath import JsonPathError, relaxed, text_of
 
 Document = dict[str, Any]
 

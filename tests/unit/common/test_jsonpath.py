@@ -2,7 +2,7 @@
 
 import pytest
 
-from steersman_cli.formats.jsonpath import JsonPathError, Template, relaxed
+from steersman_common.jsonpath import JsonPathError, Template, relaxed
 
 PODS = {
     "kind": "List",

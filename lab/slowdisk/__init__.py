@@ -1,0 +1,1 @@
+"""Goes on a server's PYTHONPATH to make its disk slow."""

@@ -1,0 +1,1 @@
+"""Prometheus and Grafana for a cluster: their configuration, and the commands that install them."""
