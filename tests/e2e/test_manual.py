@@ -18,7 +18,9 @@ from pathlib import Path
 
 import pytest
 
+from lab import images
 from lab.topology import Topology
+from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from tests import copies
 from tests.e2e.raised import ROOT, STEER
 from tests.e2e.workstation import UID, USER, Workstation, workstation
@@ -105,10 +107,19 @@ class Reader:
             process.wait()
 
 
+def stand_in(port: int, *paths: str) -> images.BuiltImage:
+    """An image whose server answers these health checks."""
+    pages = [images.File(f"/www{path}", b"ok") for path in paths]
+    server = ("sh", "-c", f"trap exit TERM; httpd -f -p {port} -h /www & wait", "sh")
+    return images.build([images.busybox_files(), pages], entrypoint=server, env=("PATH=/bin",))
+
+
 @pytest.fixture(scope="module")
 def reader() -> Iterator[Reader]:
     with workstation() as station:
         reader = Reader(station, station.new_lab())
+        station.world.images.add(PROMETHEUS_IMAGE, stand_in(9090, "/-/ready"))
+        station.world.images.add(GRAFANA_IMAGE, stand_in(3000, "/api/health", "/api/datasources/uid/prometheus/health"))
         shutil.copytree(ROOT / "examples", reader.clone / "examples")
         os.chown(reader.clone, UID, UID)
         # What adduser does, and `steer image build` needs.
