@@ -61,7 +61,7 @@ class Migrator:
             self._progress.begin(f"trying the pod that will read {title(claim)}")
             # With SELinux, a second mount relabels the files, which locks out the running pod.
             mounts = not users or (entry.is_done and "ReadWriteOncePod" not in claim["spec"]["accessModes"])
-            node = entry.pinned_to or (users[0]["spec"]["nodeName"] if users else "")
+            node = _reader_node(entry, plan.source)
             with _about(claim):
                 async with reader.running(
                     self._source, reader.reader_pod(plan.source, claim, self._image, node, mounts=mounts)
@@ -143,8 +143,9 @@ class Migrator:
 
     async def _copy(self, entry: Copy) -> None:
         self._progress.begin(f"measuring {title(entry.claim)}")
+        node = _reader_node(entry, Inventory(await self._source.get("pods")))
         async with reader.running(
-            self._source, reader.reader_pod(self._plan.source, entry.claim, self._image, entry.pinned_to)
+            self._source, reader.reader_pod(self._plan.source, entry.claim, self._image, node)
         ) as pod:
             await self._check_no_writer(entry.claim)
             contents, claim = await pod.measure(), await self._claim(entry)
@@ -246,6 +247,11 @@ class Migrator:
                 reported = len(unready)
                 self._progress.begin(f"waiting for {title(unready[0])} to be ready ({reported} left)")
             await asyncio.sleep(POLL_S)
+
+
+def _reader_node(entry: Copy, source: Inventory) -> str:
+    """The node on which a claim must be read, or "". A volume that is in use may not attach to a second node."""
+    return entry.pinned_to or next((pod["spec"]["nodeName"] for pod in source.users_of(entry.claim)), "")
 
 
 def _is_ready(workload: Document) -> bool:

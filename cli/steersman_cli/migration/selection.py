@@ -140,6 +140,7 @@ def select_objects(plan: Plan) -> None:
     for document in source.objects:
         if group_and_kind(document) == (HELM_GROUP, "HelmChart"):
             _describe_chart(plan, document)
+    _report_releases_without_records(plan)
 
 
 def _add(plan: Plan, documents: Iterable[Document]) -> None:
@@ -247,6 +248,29 @@ def _select_custom_resources(plan: Plan) -> None:
                 )
             else:
                 plan.note(Level.WARNING, document, f"no operator for {group} was found. Make sure that one runs here")
+
+
+def _report_releases_without_records(plan: Plan) -> None:
+    """Report Helm releases whose records stay behind. Flux stores them in the namespace of the HelmRelease."""
+    locations = defaultdict[str, set[str]](set)
+    for record in plan.source.of_kind("Secret", "ConfigMap"):
+        locations[helm.release_name(record)].add(namespace(record))
+    releases = {
+        (release, annotations_of(document).get("meta.helm.sh/release-namespace", "")): document
+        for document in plan.objects.values()
+        if (release := annotations_of(document).get("meta.helm.sh/release-name"))
+    }
+    for (release, target), document in releases.items():
+        staying = sorted(locations[release] - {*plan.namespaces, *plan.completed})
+        if staying and target not in locations[release]:
+            values = shell_join(["helm", "get", "values", release, "-n", staying[0], "-o", "yaml"])
+            install = shell_join(["helm", "install", release, "CHART", "-n", target, "-f", "VALUES"])
+            plan.note(
+                Level.WARNING,
+                document,
+                f"moves without its Helm release {release}, whose records are in {' or '.join(staying)}. Let Flux "
+                f"install the release here, or save the source's `{values}` and run `{install}`",
+            )
 
 
 def _describe_chart(plan: Plan, chart: Document) -> None:

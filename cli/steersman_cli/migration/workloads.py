@@ -48,27 +48,44 @@ GITOPS_MARKS: Final = {
 
 def stoppable(plan: Plan, namespaces: list[str]) -> list[Document]:
     """The source's workloads in these namespaces that a migration stops."""
-    return [
+    workloads = [
         workload
         for workload in plan.source.of_kind(*WORKLOADS)
-        if namespace(workload) in namespaces
-        and pod_template(workload)
-        and not plan.options.excludes(workload)
-        and not _serves_api(plan.source, workload)
+        if namespace(workload) in namespaces and pod_template(workload) and not plan.options.excludes(workload)
+    ]
+    owner_groups = {controller_of(workload).get("apiVersion", "").rpartition("/")[0] for workload in workloads}
+    services = _api_services(plan.source, owner_groups)
+    return [workload for workload in workloads if not _serves_api(workload, services)]
+
+
+def _api_services(source: Inventory, owner_groups: set[str]) -> list[Document]:
+    """The Services that the source's API needs during a migration.
+
+    A webhook for the owners of workloads is often served by their operator, which would start them again. It is not
+    needed if it checks only custom resources, because a migration changes none.
+    """
+    callers = [definition["spec"].get("conversion") for definition in source.of_kind("CustomResourceDefinition")]
+    for extension in source.of_kind(*API_EXTENSIONS):
+        for caller in extension.get("webhooks") or [extension]:
+            groups = {group for rule in caller.get("rules") or () for group in rule.get("apiGroups", ())}
+            if groups.isdisjoint(owner_groups) or not all("." in group for group in groups):
+                callers.append(caller)
+    return [
+        source.find("Service", service.get("name", ""), service.get("namespace", ""))
+        for mapping in mappings(callers)
+        if isinstance(service := mapping.get("service"), dict)
     ]
 
 
-def _serves_api(source: Inventory, workload: Document) -> bool:
+def _serves_api(workload: Document, services: list[Document]) -> bool:
     """Whether a workload without claims serves a webhook or an API. Without it, the source could refuse all requests."""
     if claims_of(workload) or workload["spec"].get("volumeClaimTemplates"):
         return False
-    conversions = [definition["spec"].get("conversion") for definition in source.of_kind("CustomResourceDefinition")]
-    for mapping in mappings([source.of_kind(*API_EXTENSIONS), conversions]):
-        if isinstance(service := mapping.get("service"), dict) and service.get("namespace") == namespace(workload):
-            selector = source.find("Service", service["name"], service["namespace"]).get("spec", {}).get("selector")
-            if selector and selector.items() <= labels_of(pod_template(workload)).items():
-                return True
-    return False
+    return any(
+        namespace(service) == namespace(workload) and selector.items() <= labels_of(pod_template(workload)).items()
+        for service in services
+        if (selector := service.get("spec", {}).get("selector"))
+    )
 
 
 def plan_stop(plan: Plan) -> None:
@@ -81,20 +98,40 @@ def plan_stop(plan: Plan) -> None:
                 workload,
                 f"{manager} may start it again in the source, which aborts the migration. Pause {manager} first",
             )
+        if manifest := _k3s_manifest(source, workload):
+            skip = shell_command("sudo touch {}", f"{manifest}.skip")
+            plan.note(
+                Level.WARNING, workload, f"k3s may start it again when k3s restarts. Run `{skip}` on each k3s server"
+            )
         if workload["kind"] == "Job" and not stopping.is_stopped(workload):
             outcome = "starts from the beginning here" if uid(workload) in plan.objects else "does not move"
             plan.note(Level.WARNING, workload, f"has not finished. It is suspended in the source, and {outcome}")
-    writers = {uid(pod): claim for claim in plan.of_kind(CLAIM) for pod in source.writers_of(claim)}
+    obstacles = {}
+    for claim in plan.of_kind(CLAIM):
+        if "ReadWriteOncePod" in claim["spec"]["accessModes"]:
+            obstacle = f"uses the claim {name(claim)}, which allows only one pod"
+            obstacles |= {uid(pod): obstacle for pod in source.users_of(claim)}
+        obstacles |= {uid(pod): f"writes to the claim {name(claim)}" for pod in source.writers_of(claim)}
     for pod in filter(is_active, source.of_kind("Pod")):
         workload = source.workload_of(pod)
         if namespace(pod) not in plan.namespaces or uid(workload) in stopped:
             continue
-        if claim := writers.get(uid(pod)):
+        if uid(pod) in obstacles:
             advice = "Save its manifest and delete it" if workload is pod else f"Stop it through {title(workload)}"
-            plan.note(Level.BLOCKER, pod, f"writes to the claim {name(claim)}, and cannot be scaled down. {advice}")
+            plan.note(Level.BLOCKER, pod, f"{obstacles[uid(pod)]}, and cannot be scaled down. {advice}")
         elif uid(workload) in plan.objects:
             reason = "the source's API calls it" if workload["kind"] in WORKLOADS else "it cannot be scaled down"
             plan.note(Level.WARNING, workload, f"will run in both clusters, because {reason}")
+
+
+def _k3s_manifest(source: Inventory, workload: Document) -> str:
+    """The file from which k3s or RKE2 applies a workload at each start, or ""."""
+    owner = annotations_of(workload)
+    if owner.get("objectset.rio.cattle.io/owner-gvk") != "k3s.cattle.io/v1, Kind=Addon":
+        return ""
+    addons = (document for document in source.objects if group_and_kind(document) == ("k3s.cattle.io", "Addon"))
+    files = {name(addon): addon.get("spec", {}).get("source", "") for addon in addons}
+    return str(files.get(owner.get("objectset.rio.cattle.io/owner-name", ""), ""))
 
 
 def _manager(source: Inventory, workload: Document) -> str:

@@ -10,7 +10,7 @@ import pytest
 
 from steersman._mergepatch import merge_patch
 from steersman_cli.commands.admin import migrate
-from steersman_cli.migration import planner, rehearsal, stopping, workloads
+from steersman_cli.migration import migrator, planner, rehearsal, stopping, workloads
 from steersman_cli.migration.inventory import Document, Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
@@ -71,6 +71,22 @@ MIDDLEWARE = {
     "metadata": {"annotations": {"traefik.ingress.kubernetes.io/router.middlewares": "shop-auth@kubernetescrd"}}
 }
 TRAEFIK = workload("kube-system/Deployment/traefik", containers=[{"args": ["--entryPoints.web.http.middlewares=auth"]}])
+RELEASE = {"annotations": {"meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "shop"}}
+ADDON = {
+    "annotations": {
+        "objectset.rio.cattle.io/owner-gvk": "k3s.cattle.io/v1, Kind=Addon",
+        "objectset.rio.cattle.io/owner-name": "web",
+    }
+}
+K3S_FILE = make("kube-system/Addon/web", "k3s.cattle.io/v1", spec={"source": "/manifests/web.yaml"})
+READ_ONLY = [{"name": "data", "persistentVolumeClaim": {"claimName": "data", "readOnly": True}}]
+VIEWER = make("shop/Pod/viewer", spec=pod_spec("data", nodeName="b", volumes=READ_ONLY))
+
+
+def helm_record(namespace: str) -> Document:
+    return make(
+        f"{namespace}/Secret/web.v1", metadata={"labels": {"owner": "helm", "name": "web"}}, data={"release": ""}
+    )
 
 
 def plan_for(*documents: Document, namespaces: tuple[str, ...] = ("shop",), **options: Any) -> Plan:
@@ -111,6 +127,9 @@ def moved(plan: Plan) -> list[str]:
             "helm install db",
         ),
         ([workload(metadata={"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}})], Level.WARNING, "Pause Flux"),
+        ([workload(metadata=ADDON), K3S_FILE], Level.WARNING, "touch /manifests/web.yaml.skip"),
+        ([workload(metadata=RELEASE), helm_record("flux-system")], Level.WARNING, "records are in flux-system"),
+        ([*bound(claim={"spec": {"accessModes": ["ReadWriteOncePod"]}}), VIEWER], Level.BLOCKER, "only one pod"),
         (bound(claim={"spec": {"accessModes": ["ReadWriteMany"]}}), Level.WARNING, "on one node"),
     ],
 )
@@ -175,6 +194,38 @@ def test_a_webhook_keeps_running_in_the_source_and_is_registered_last() -> None:
         INGRESS,
     )
     assert (plan.workloads, moved(plan)[-1]) == ([], "validatingwebhookconfiguration/web")
+
+
+@pytest.mark.parametrize(("groups", "is_stopped"), [([], True), (["apps"], False), ([""], False), (["*"], False)])
+def test_an_operator_is_stopped_unless_the_migration_needs_its_webhook(groups: list[str], is_stopped: bool) -> None:
+    rules = [{"apiGroups": ["monitoring.coreos.com", *groups]}]
+    webhook = {"clientConfig": {"service": {"namespace": "shop", "name": "web"}}, "rules": rules}
+    owner = {
+        "apiVersion": "monitoring.coreos.com/v1",
+        "kind": "Prometheus",
+        "name": "p",
+        "uid": "p",
+        "controller": True,
+    }
+    plan = plan_for(
+        make("ValidatingWebhookConfiguration/web", webhooks=[webhook]),
+        make("shop/Service/web", spec={"selector": {"app": "web"}}),
+        workload(),
+        workload("shop/StatefulSet/prometheus", "data", metadata={"ownerReferences": [owner]}),
+    )
+    assert ("shop/deployment/web" in map(title, plan.workloads)) == is_stopped
+
+
+def test_a_release_with_its_records_is_not_confused_with_another_of_its_name() -> None:
+    assert not plan_for(workload(metadata=RELEASE), helm_record("shop"), helm_record("blog")).at(Level.WARNING)
+
+
+async def test_a_claim_is_read_on_the_node_to_which_it_is_still_attached() -> None:
+    plan = plan_for(*bound(csi={"driver": "driver.longhorn.io", "volumeHandle": "data"}), VIEWER)
+    source = AsyncMock(get=AsyncMock(return_value=[VIEWER]), run=AsyncMock(side_effect=MigrationError))
+    with pytest.raises(MigrationError):
+        await migrator.Migrator(Mock(), source, plan, "image", Mock())._copy(plan.copies[0])
+    assert '"nodeName": "b"' in source.run.call_args_list[0].kwargs["stdin"]
 
 
 def test_a_foreign_class_keeps_its_name_and_does_not_become_the_default() -> None:
