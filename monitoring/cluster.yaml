@@ -108,7 +108,7 @@ spec:
             - {name: GF_PLUGINS_PREINSTALL_AUTO_UPDATE, value: "false"}
           ports: [{name: http, containerPort: 3000}]
           readinessProbe: {httpGet: {path: /api/health, port: http}, periodSeconds: 2}
-          resources: {requests: {cpu: 50m, memory: 128Mi}}
+          resources: {requests: {cpu: 50m, memory: 384Mi}}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/grafana}
