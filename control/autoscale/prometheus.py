@@ -25,6 +25,7 @@ import re
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -36,6 +37,7 @@ from control.http import body_of
 from steersman import goyaml
 from steersman.selectors import Selector
 from steersman.texts import read_text
+from steersman_common.tls import client_context
 
 QUERY_TIMEOUT_S: Final = 8.0  # shorter than the autoscaler's own timeout for a metric
 CONNECT_TIMEOUT_S: Final = 2.0  # short, because an unreachable host delays all autoscalers of a round by this long
@@ -177,11 +179,17 @@ def prometheus_of(path: Path | None) -> Prometheus | None:
     return Prometheus(read_configuration(path), fetch) if path is not None else None
 
 
+_tls = cache(client_context)  # loading the CAs takes longer than a query
+
+
 async def fetch(url: str, parameters: Mapping[str, str]) -> bytes:
     """Return the body of a GET response. Raises TimeoutError, or OSError, also for an oversized response."""
     try:
         limits = aiohttp.ClientTimeout(total=QUERY_TIMEOUT_S, sock_connect=CONNECT_TIMEOUT_S)
-        async with aiohttp.ClientSession(timeout=limits) as session, session.get(url, params=parameters) as response:
+        async with (
+            aiohttp.ClientSession(timeout=limits) as session,
+            session.get(url, params=parameters, ssl=_tls()) as response,
+        ):
             return await body_of(response, MAX_RESPONSE_BYTES)
     except aiohttp.ClientError as error:
         raise OSError(str(error)) from None

@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-import ssl
 from collections.abc import Callable, Sequence
 
 from dnslib import DNSRecord
 
 from net.dns.messages import HEADER
 from net.dns.records import NOTIMP, REFUSED, SERVFAIL
+from steersman_common.tls import client_context
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class Upstream:
         force_tcp: bool = False,
         tls_name: str | None = None,
     ) -> None:
-        self._tls = None if tls_name is None else ssl.create_default_context()
+        self._tls = None if tls_name is None else client_context()
         self._tls_name = tls_name or None
         self._force_tcp = force_tcp or tls_name is not None
         self._nameservers = nameservers

@@ -13,36 +13,19 @@ import ssl
 import threading
 from concurrent.futures import Future
 from contextlib import suppress
-from pathlib import Path
 from typing import Any, Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from steersman.clock import SystemClock
 from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.ipfamilies import host_port
+from steersman_common.tls import client_context
 
 NEXT_ADDRESS_S: Final = 0.25  # the delay before also trying a host's next address (RFC 8305)
-# Pythons from conda, uv and python.org do not look where the system keeps its CA certificates.
-SYSTEM_BUNDLES: Final = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
 _UNKNOWN_ISSUER: Final = (2, 18, 19, 20, 21)  # OpenSSL's X509_V_ERR codes for a chain that ends at no trusted CA
 _IN_PROGRESS: Final = (0, errno.EINPROGRESS, errno.EWOULDBLOCK)
 
 _clock = SystemClock()
-
-
-def system_tls() -> ssl.SSLContext:
-    """Return a TLS context that trusts the system's current CAs, or the CAs in SSL_CERT_FILE and SSL_CERT_DIR."""
-    context = ssl.create_default_context()
-    # Python 3.13 turned this on. It rejects many company CAs that containerd and Docker accept.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    if not os.environ.get("SSL_CERT_FILE"):
-        bundle = next((path for path in map(Path, SYSTEM_BUNDLES) if path.is_file()), None)
-        default = ssl.get_default_verify_paths().cafile
-        if bundle is not None and not (default and bundle.samefile(default)):
-            with suppress(OSError):
-                context.load_verify_locations(bundle)
-    return context
 
 
 def describe(error: BaseException) -> str:
@@ -188,7 +171,7 @@ def dial_proxy(proxy: SplitResult, timeout_s: float) -> socket.socket:
         raise proxy_error(proxy, f"{proxy.scheme}:// proxies are not supported: use an http:// or https:// proxy")
     try:
         connection = dial(proxy.hostname or "", proxy.port or (443 if proxy.scheme == "https" else 80), timeout_s)
-        return handshake(connection, system_tls(), proxy.hostname or "") if proxy.scheme == "https" else connection
+        return handshake(connection, client_context(), proxy.hostname or "") if proxy.scheme == "https" else connection
     except RegistryError as error:
         raise proxy_error(proxy, str(error), retryable=error.retryable) from error
 

@@ -22,11 +22,12 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from steersman_common.images.dialing import describe, system_tls
+from steersman_common.images.dialing import describe
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.proxies import is_loopback
 from steersman_common.images.reference import DEFAULT_DOMAIN
 from steersman_common.images.transport import Endpoint, Origin
+from steersman_common.tls import client_context
 
 log = logging.getLogger("steersman.images")
 
@@ -143,7 +144,7 @@ def _as_list(value: Any) -> list[Any]:
 
 def _tls(cas: Sequence[Path], clients: Sequence[tuple[Path, Path]], *, verify: bool) -> ssl.SSLContext:
     """Build a TLS context with the system's CAs, the extra `cas` and the client certificates. Raises RegistryError."""
-    context = system_tls()
+    context = client_context()
     file = None
     try:
         for file in cas:

@@ -24,6 +24,7 @@ from steersman.version import VERSION
 from steersman_common.images import dialing
 from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.proxies import proxy_for
+from steersman_common.tls import client_context
 
 CHUNK_BYTES: Final = 1 << 20
 HEADERS: Final = {"User-Agent": f"steersman/{VERSION}", "Accept-Encoding": "identity"}
@@ -70,7 +71,7 @@ class Endpoint:
 
     url: str
     namespace: str = ""
-    tls: Callable[[], ssl.SSLContext] = dialing.system_tls
+    tls: Callable[[], ssl.SSLContext] = client_context
     server_name: str = ""
     direct: bool = False
     headers: Headers = field(default_factory=dict)

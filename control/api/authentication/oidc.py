@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
@@ -25,6 +24,7 @@ from control.ca.service_account_keys import verify
 from control.config import OidcConfig
 from control.identity import AUTHENTICATED, Caller
 from steersman.clock import Clock
+from steersman_common.tls import client_context
 
 log = logging.getLogger("control.api")
 
@@ -152,7 +152,7 @@ class _Fetcher:
     """Fetches JSON documents over HTTPS."""
 
     def __init__(self, ca_pem: str) -> None:
-        self._tls = ssl.create_default_context(cadata=ca_pem) if ca_pem else ssl.create_default_context()
+        self._tls = client_context(ca_pem)
 
     async def __call__(self, url: str) -> dict[str, Any]:
         if not url.startswith("https://"):

@@ -30,6 +30,7 @@ from control.api.tunnel import SERVICE_NAME, Connector, Pump
 from control.duplex import Duplex
 from control.http import body_of
 from steersman.errors import ApiError
+from steersman_common.tls import client_context
 
 ANSWER_LIMIT: Final = 8 << 20  # bytes: an object of 1.5 MiB comes back as a patch or twice in a review
 
@@ -233,11 +234,7 @@ def _trusting(bundle: str) -> ssl.SSLContext:
 
     Raises WebhookError.
     """
-    if not bundle:
-        return ssl.create_default_context()
     try:
-        context = ssl.create_default_context(cadata=base64.b64decode(bundle).decode("ascii", "ignore"))
+        return client_context(base64.b64decode(bundle or "").decode("ascii", "ignore"))
     except (ValueError, ssl.SSLError) as error:
         raise WebhookError(f"unable to load root certificates: {error}") from None
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    return context

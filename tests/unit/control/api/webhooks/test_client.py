@@ -40,7 +40,13 @@ def pem(issued: Issued) -> bytes:
     return issued[0].public_bytes(serialization.Encoding.PEM)
 
 
-def test_an_intermediate_authority_is_trusted_by_itself(tmp_path: Path) -> None:
+def test_an_intermediate_authority_without_key_identifiers_is_trusted_by_itself(tmp_path: Path, monkeypatch) -> None:
+    def as_in_python_3_13(create=ssl.create_default_context, **options) -> ssl.SSLContext:
+        context = create(**options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", as_in_python_3_13)
     intermediate = issue("intermediate", issue("root", None, authority=True), authority=True)
     leaf = issue(HOST, intermediate, authority=False)
     private = serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
