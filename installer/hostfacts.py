@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ARP_WAIT_S = 0.5  # a local network answers within milliseconds
+RELEASE_MIB = 512  # with its saved Python
 PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 FOUNDING_COMMENT = "# The cluster is being created. The installer replaces this flag when the member is ready."
 
@@ -123,9 +124,17 @@ def pythons() -> list[str]:
     return sorted(installed, key=lambda version: f"python{version}" != default)
 
 
+def _existing(path: Path) -> Path:
+    return next(parent for parent in (path, *path.parents) if parent.exists())
+
+
+def has_mount_flag(path: str, flag: int) -> bool:
+    return bool(os.statvfs(_existing(Path(path))).f_flag & flag)
+
+
 def free_mib(path: Path) -> int:
     """The free disk space where a directory is, or will be."""
-    return shutil.disk_usage(next(parent for parent in (path, *path.parents) if parent.exists())).free >> 20
+    return shutil.disk_usage(_existing(path)).free >> 20
 
 
 def has_log(data: Path) -> bool:
@@ -149,6 +158,7 @@ def read(required: Requirements) -> dict[str, Any]:
     links, releases = interfaces(), Path(required.home, "releases")
     etc, data = Path(required.etc), Path(required.data)
     has_member = Path("/etc/systemd/system/steersman-control.service").exists()
+    written = (required.etc, required.data, required.home, "/etc/systemd/system", "/usr/local/bin")
     return {
         "addresses": links and [link["address"] for link in links if link["name"] != "lo"],
         "architecture": os.uname().machine,
@@ -159,12 +169,15 @@ def read(required: Requirements) -> dict[str, Any]:
         "has_log": has_log(data),
         "has_member": has_member,
         "has_systemd": Path("/run/systemd/system").is_dir(),
+        "home_free_mib": free_mib(releases),
+        "home_is_noexec": has_mount_flag(required.home, os.ST_NOEXEC),
         "initial_cluster": initial_cluster(etc) if has_log(data) else "",
         "is_uninstalling": (etc / "uninstall.json").exists(),
         "kernel": os.uname().release,
         "missing": missing_packages(required.packages),
         "other_owner": other_owner(required.address, links or []),
         "pythons": pythons(),
+        "read_only": [path for path in written if has_mount_flag(path, os.ST_RDONLY)],
         "releases": sorted(path.parent.name for path in releases.glob("*/VERSION")),
         "time": time.time(),
         "taken_ports": [] if has_member else listening(required.ports),
@@ -207,11 +220,7 @@ def judge(facts: dict[str, Any], required: Requirements) -> list[str]:
             f"its clock is {abs(facts['clock_off_s'])} s {'ahead' if facts['clock_off_s'] > 0 else 'behind'}: set it "
             "(chronyc makestep, or timedatectl set-time), or certificates will be rejected"
         )
-    if facts["free_mib"] < required.disk_min_mib:
-        problems.append(
-            f"only {facts['free_mib']} MiB are free for {required.data}: at least {required.disk_min_mib} MiB are "
-            "required"
-        )
+    problems += _judge_disks(facts, required)
     if facts["cluster"] and facts["cluster"] != required.cluster:
         problems.append(
             f"it belongs to the cluster {facts['cluster']}, and this one is {required.cluster}: remove it from that "
@@ -224,6 +233,19 @@ def judge(facts: dict[str, Any], required: Requirements) -> list[str]:
             f"another program listens on its port {' and '.join(map(str, facts['taken_ports']))}, possibly a lab or "
             "another Kubernetes: find it with `ss -ltnp` and stop it, or use another host"
         )
+    return problems
+
+
+def _judge_disks(facts: dict[str, Any], required: Requirements) -> list[str]:
+    problems = [f"{path} is read-only: mount a writable file system there" for path in facts["read_only"]]
+    if facts["home_is_noexec"]:
+        problems.append(f"programs cannot run from {required.home}: mount its file system without the option noexec")
+    for path, free, needed in (
+        (required.data, facts["free_mib"], required.disk_min_mib),
+        (required.home, facts["home_free_mib"], 0 if facts["releases"] else RELEASE_MIB),
+    ):
+        if free < needed:
+            problems.append(f"only {free} MiB are free for {path}: at least {needed} MiB are required")
     return problems
 
 

@@ -37,9 +37,9 @@ UNUSED: Final = (
 DESCRIBE: Final = "import os, sys; print(sys.platlibdir); print(os.path.dirname(os.__file__))"
 
 
-def find(release: Release) -> Path:
+def find(needed: packing.Platform) -> Path:
     """Return the interpreter for a release on this host. Raises InstallError."""
-    native, needed = packing.Platform.native(), release.platform
+    native = packing.Platform.native()
     if needed == native and removed_files(Path(sys.prefix)):
         return Path(sys.executable)  # the script gives its copy to the new release
     system = Path(f"/usr/bin/python{needed.python}")

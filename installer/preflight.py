@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 
 from control.config import ConfigError
-from installer import hostfacts, services, system, units
+from installer import hostfacts, interpreter, packing, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
 from installer.settings import address_plan
@@ -131,6 +131,11 @@ def check_host(host: Host, required: hostfacts.Requirements, agent: Flags | None
     """
     facts = hostfacts.read(required)
     reasons = hostfacts.judge(facts, required)
+    if not facts["version"]:
+        try:
+            interpreter.find(packing.Platform.native())
+        except InstallError as problem:
+            reasons.append(str(problem))
     if agent is not None and facts["has_systemd"]:
         for finding in problems(_node_findings(host, agent, ranges)):
             if finding.status == Status.ERROR:
@@ -157,7 +162,10 @@ def _node_findings(host: Host, agent: Flags, ranges: Flags) -> Iterator[Finding]
         yield error(
             "programs", f"{', '.join(missing)} must be installed", "install them with the system's package manager"
         )
-    if packages.find("containerd") and services.properties("containerd")["LoadState"] == "not-found":
+    unit_state = services.properties("containerd")["LoadState"] if packages.find("containerd") else ""
+    if unit_state == "masked":
+        yield error("runtime", "the unit containerd is masked", "sudo systemctl unmask containerd")
+    if unit_state == "not-found":
         yield error(
             "runtime", "containerd is installed without a systemd unit", "install containerd.service from its release"
         )

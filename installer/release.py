@@ -49,7 +49,7 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
     directory = host.layout.releases / release.id
     if (directory / packing.VERSION_FILE).exists():
         return directory
-    python = interpreter.find(release)
+    python = interpreter.find(release.platform)
     host.directory(host.layout.releases)
     partial = directory.with_name(f"{release.id}.part")
     for incomplete in (partial, directory):

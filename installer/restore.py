@@ -27,7 +27,7 @@ from control.member.bootstrap import SERVICE_RANGE
 from control.member.joining import has_log
 from control.store import recovery
 from control.store.mvcc import Mvcc
-from installer import member, peers, services, setup, units
+from installer import member, peers, services, setup, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.settings import Settings, address_plan
@@ -211,6 +211,7 @@ def _write_log(
         f"No response from {', '.join(old_members)}. If they are only cut off, restoring creates a second cluster. Are "
         f"they switched off for good, so that {plan.name} can continue from the state of {manifest.time}?"
     )
+    system.install_required(host, runs_pods=plan.agent is not None)
     if layout.unit(MEMBER).exists():
         services.stop(host, MEMBER)
     member.install_keys(host, {})  # only the user and the directories

@@ -180,6 +180,7 @@ def init(host: Host, options: Options) -> dict[str, Any]:
             "cluster uninstall --force` first"
         )
     check(host, plan)
+    system.install_required(host, runs_pods=plan.agent is not None)
     initial_cluster = f"{plan.name}={plan.member.get('--raft-listen')}"
     member.set_first_start(host, plan.member, initial_cluster=initial_cluster, servers=peers)
     _install_member(host, plan, keys)
@@ -301,6 +302,7 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
     check(host, plan, cluster_ahead_s)
     member_flags = plan.member or member.own_flags(host.layout, plan.name, plan.address)
     reachability.check_outbound(host, member_flags, servers, control=control)
+    system.install_required(host, runs_pods=plan.agent is not None)
     if plan.member is None:
         _prepare(host, plan)
         _start_agent(host, plan, token.secret if is_new else "", options.timeout_s)

@@ -40,6 +40,8 @@ KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
 CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
 OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "crun": "crun", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
+USED_PACKAGES: Final = ("ca-certificates", "iproute2", "restic")
+USED_ON_NODES: Final = ("apparmor", "containerd", "containerd.io", "nftables", "runc", *OPTIONAL_ON_NODES.values())
 TIME_DAEMONS: Final = ("chronyd", "ntpd", "openntpd", "ntp-daemon")
 
 
@@ -72,7 +74,7 @@ def prepare(
     # Optional packages are tried only once, so that a host that cannot get them does not ask its mirrors at every run.
     is_new = not host.layout.cluster_file.exists()
     optional = _missing_optional_packages(runs_pods=runs_pods, runs_member=runs_member) if is_new else []
-    _install(host, packages.packages_of(missing_programs(runs_pods=runs_pods)), optional)
+    install_required(host, runs_pods=runs_pods, optional=optional)
     if is_new and runs_pods:
         _install_igzip(host)
     for directory in (host.layout.etc, host.layout.data):
@@ -85,12 +87,21 @@ def prepare(
         services.start(host, "containerd")
 
 
+def install_required(host: Host, *, runs_pods: bool, optional: Sequence[str] = ()) -> None:
+    """Install the programs that the servers cannot do without. Raises InstallError.
+
+    This must be the first change, because only an attempt shows whether the host can get them.
+    """
+    _install(host, packages.packages_of(missing_programs(runs_pods=runs_pods)), list(optional))
+
+
 def update(host: Host, *, runs_pods: bool) -> None:
     """Apply the settings that need no options, also during an upgrade. Raises InstallError."""
     _configure_clock_timer(host)
     if runs_pods:
         _configure_network_managers(host)
         _configure_needrestart(host)
+    _keep_packages(host, runs_pods=runs_pods)
 
 
 def files(host: Host) -> list[Path]:
@@ -109,6 +120,17 @@ def _install(host: Host, required: list[str], optional: list[str]) -> None:
         if required:
             raise InstallError(problem)
         host.warn(f"the optional packages {names} were not installed: {problem}")
+
+
+def _keep_packages(host: Host, *, runs_pods: bool) -> None:
+    """Protect packages from `apt autoremove` if they came as dependencies, as containerd does with Docker."""
+    used = [*USED_PACKAGES, *(USED_ON_NODES if runs_pods else ())]
+    automatic = sorted(set(run("apt-mark", "showauto", check=False).split()).intersection(used))
+    if automatic and host.change(f"keep {', '.join(automatic)}"):
+        try:
+            run("apt-mark", "manual", *automatic)
+        except InstallError as error:
+            host.warn(f"`apt autoremove` may remove packages that Steersman uses: {error}")
 
 
 def _install_igzip(host: Host) -> None:

@@ -44,6 +44,8 @@ def agent(layout: Layout, flags: Flags, *, cgroup_v2: bool) -> str:
     return _template(AGENT).substitute(
         command=_command(layout.current / "bin" / "steer-node", flags),
         pods=f" {PODS}.service" if cgroup_v2 else "",
+        # The agent may not load modules. The kernel loads all others by itself when the agent uses them.
+        modules=" modprobe@ip_vs.service" if flags.get("--proxy-mode") == "ipvs" else "",
     )
 
 

@@ -1,5 +1,6 @@
 """Conditions that installed hosts have, and labs do not."""
 
+import json
 import os
 import stat
 import subprocess
@@ -7,6 +8,7 @@ import sys
 
 import pytest
 
+from installer import hostfacts
 from node.volumes.copies import COPY
 from tests.units import as_installed_agent
 
@@ -35,3 +37,26 @@ def test_only_another_machine_counts_as_a_second_owner_of_the_address(is_another
     probe = "from installer.hostfacts import *; print(other_owner('192.0.2.1', interfaces()))"
     command = ["unshare", "--net", "--mount", "sh", "-ec", script, "sh", sys.executable, "-c", probe]
     assert subprocess.check_output(command, text=True).strip() == (peer_mac if is_another_machine else "")
+
+
+@pytest.mark.parametrize(
+    ("option", "reason"), [("ro", "is read-only"), ("noexec", "noexec"), ("size=1m", "MiB are free")]
+)
+def test_a_file_system_that_cannot_hold_a_release_is_refused(tmp_path, option, reason):
+    required = json.dumps({"address": "192.0.2.1", "cluster": "test", "home": f"{tmp_path}/steersman"})
+    script = f'mount -t tmpfs -o {option} none {tmp_path}; exec "$@"'
+    command = [
+        "unshare",
+        "--net",
+        "--mount",
+        "sh",
+        "-ec",
+        script,
+        "sh",
+        sys.executable,
+        "-I",
+        hostfacts.__file__,
+        required,
+    ]
+    problems = json.loads(subprocess.check_output(command))["problems"]
+    assert any(reason in problem and str(tmp_path) in problem for problem in problems)

@@ -96,3 +96,8 @@ def test_given_flags_replace_all_values_of_their_names_and_their_opposites() -> 
         "--z=1",
         "--manage-firewall",
     ]
+
+
+def test_systemd_loads_the_module_for_ipvs_because_the_agent_may_not():
+    assert units.agent(Layout(), Flags.of(proxy_mode="ipvs"), cgroup_v2=True).count(" modprobe@ip_vs.service\n") == 2
+    assert "modprobe" not in units.agent(Layout(), Flags(), cgroup_v2=True)
