@@ -75,7 +75,7 @@ def cloud_image(suite: str) -> Path:
     def bootstrap(directory: Path) -> None:
         root, disk = directory / "root", directory / "disk.raw"
         options = ("--variant=minbase", f"--include={','.join(packages)}", "--dpkgopt=force-unsafe-io")
-        run("mmdebstrap", *options, suite, root, mirror.upstream())
+        run("unshare", "--mount", "mmdebstrap", *options, suite, root, mirror.upstream())
         run("truncate", f"--size={ROOT_START_MIB + ROOT_MIB + 1}M", disk)
         run("sfdisk", "--no-tell-kernel", disk, stdin=PARTITIONS)
         efi_kib = (ROOT_START_MIB - EFI_START_MIB) << 10
