@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
+import click
+
 from steersman_cli.images import retries
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.stored import stored_manifests
@@ -24,7 +26,7 @@ from steersman_common.shell import shell_command
 Progress = Callable[[str], None]
 
 
-class CopyError(Exception):
+class CopyError(click.ClickException):
     """The other registry refused or could not be reached; the message says why and what to do."""
 
 

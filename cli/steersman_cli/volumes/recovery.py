@@ -11,6 +11,8 @@ from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+import click
+
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -32,7 +34,7 @@ POLL_S: Final = 0.2
 WAIT_S: Final = 120.0  # how long to wait for a node; deleting many files is slow
 
 
-class VolumeError(Exception):
+class VolumeError(click.ClickException):
     """An operation is refused or did not finish. The message says why, and what to do."""
 
 

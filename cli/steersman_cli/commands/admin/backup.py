@@ -40,7 +40,6 @@ from steersman_cli.framework.progress import TransferProgress, on_interrupt, tra
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import format_size
 from steersman_common.shell import shell_command
 
@@ -86,7 +85,7 @@ def open_repository(
     try:
         with transfer_progress() as progress:
             yield Restic(repo, password_file, restic_flags, progress.warn), progress
-    except (BackupError, VolumeError) as error:
+    except BackupError as error:
         raise click.ClickException(str(error)) from None
 
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
@@ -31,8 +30,6 @@ from steersman_common.shell import shell_command
 from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TRASHED
 from steersman_common.volumedata import data_id
 
-T = TypeVar("T")
-
 NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 
 _node_option = click.option("--node", default="", help="Consider only the volumes of this node.")
@@ -46,13 +43,6 @@ def volume() -> None:
     Examples:
       steer volume list
     """
-
-
-def _run(session: Session, work: Callable[[AsyncClient], Awaitable[T]]) -> T:
-    try:
-        return session.run(work)
-    except recovery.VolumeError as error:
-        raise click.ClickException(str(error)) from None
 
 
 def _listing(session: Session, node: str) -> Listing:
@@ -87,10 +77,7 @@ def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: 
         raise click.ClickException(
             f"{name} is in the trash: bring it back with `{shell_command('steer volume restore {}', name)}`"
         )
-    try:
-        return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
-    except recovery.VolumeError as error:
-        raise click.ClickException(str(error)) from None
+    return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
 
 
 @volume.command("list")
@@ -167,7 +154,7 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
         await verification.verify(client, namespace, claim, data_id(document))
         return document["metadata"]["name"]
 
-    adopted = _run(session, work)
+    adopted = session.run(work)
     key = f"{namespace}/{claim}"
     print_outcome(
         output, {"volume": adopted, "claim": key, "node": selected.node}, f"volume/{adopted} adopted by claim {key}"
@@ -208,7 +195,7 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
             print_warnings([message])
         return selected, key
 
-    selected, key = _run(session, work)
+    selected, key = session.run(work)
     text = f"volume/{selected.name} {'restored' if selected.trashed else 'is already restored'} as claim {key}"
     print_outcome(output, {"volume": selected.name, "claim": key, "node": selected.node}, text)
 
@@ -231,7 +218,7 @@ def trash_(session: Session, period: str | None, output: str) -> None:
     """
     try:
         if period is not None:
-            _run(session, lambda client: trash.set_period(client, period))
+            session.run(lambda client: trash.set_period(client, period))
         settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
     except ApiError as error:
         if error.reason != "Forbidden":
@@ -262,18 +249,15 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
     """
     listing = _visible_listing(session, node)
     if recovery.matching(listing.trash, name, session.namespace):
-        _run(session, lambda client: trash.check_no_live_claim(client, name, session.namespace))
+        session.run(lambda client: trash.check_no_live_claim(client, name, session.namespace))
         unclaimed = [entry for entry in listing.volumes if entry.status in recovery.UNCLAIMED]
-        try:
-            selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
-        except recovery.VolumeError as error:
-            raise click.ClickException(str(error)) from None
+        selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
     else:
         selected = _select_from(listing, name, session.namespace, orphans_first=True)
     if selected.trashed or selected.status in recovery.UNCLAIMED:
         place = f"{selected.path} on {selected.node or 'the shared storage'}"
         confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
-    _run(session, lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
+    session.run(lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
     print_outcome(output, {"volume": selected.name, "node": selected.node}, f"volume/{selected.name} deleted")
 
 
@@ -294,7 +278,7 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     is_named = partial(recovery.is_named, names=[name], namespace=session.namespace)
     session.run(lambda client: replacement.resume(client, is_named))
     selected = _select(session, name, "", orphans_first=False)
-    node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
+    node = session.run(lambda client: recovery.accept_loss(client, selected, target))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
 
@@ -323,7 +307,7 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     if bool(names) == bool(source):
         raise click.UsageError("name the claims to move, or a node with --from")
     with transfer_progress() as progress:
-        resumed = _run(session, lambda client: moving.resume(client, names, session.namespace, source, progress))
+        resumed = session.run(lambda client: moving.resume(client, names, session.namespace, source, progress))
     if resumed and not target:
         target = resumed[0].node
     volumes = _listing(session, source).volumes
@@ -356,7 +340,7 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
                     result["failed"].append(report | {"reason": str(error)})
         return result
 
-    result = _run(session, move_all)
+    result = session.run(move_all)
     if output in DATA_FORMATS:
         print_data(output, result)
     else:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import IO
@@ -336,7 +335,7 @@ def pull_images(
     targets = _parse_platforms(platforms)
     if not targets and not all_platforms:
         targets = node_platforms(session)
-    with copy_errors(), _registry(session) as registry:
+    with _registry(session) as registry:
         for name in names:
             copying.pull(name, registry, targets, _print_progress)
     _print_result(names, "pulled", output)
@@ -357,14 +356,6 @@ def node_platforms(session: Session) -> list[Platform]:
     return [Platform.local(architecture) for architecture in sorted(architectures - {""})] or [Platform.local()]
 
 
-@contextmanager
-def copy_errors() -> Iterator[None]:
-    try:
-        yield
-    except copying.CopyError as error:
-        raise click.ClickException(str(error)) from None
-
-
 @image.command("push")
 @click.argument("name", type=NAME)
 @click.argument("to", type=NAME, required=False)
@@ -379,7 +370,7 @@ def push_image(session: Session, name: Reference, to: Reference | None, output: 
     Examples:
       steer image push web:v1 ghcr.io/acme/web:v1
     """
-    with copy_errors(), _registry(session) as registry:
+    with _registry(session) as registry:
         copying.push(name, to or name, registry, _print_progress)
     _print_result([to or name], "pushed", output)
 

@@ -10,10 +10,28 @@ from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.logs import show_log
 from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
-from steersman_cli.framework.options import container_option
+from steersman_cli.framework.options import container_option, option_group
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.terminal import run_stream
+
+new_container_options = option_group(
+    click.option(
+        "--env",
+        multiple=True,
+        metavar="NAME=VALUE",
+        help="Environment variable to set in the container. Can be repeated.",
+    ),
+    click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never."),
+    click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container."),
+    click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container."),
+    click.option(
+        "--attach/--no-attach",
+        default=None,
+        help="Wait for the container to start, and attach to it.  [default: on with -i]",
+    ),
+    click.option("-q", "--quiet", is_flag=True, help="Print only the container's output."),
+)
 
 
 @click.command()

@@ -14,7 +14,7 @@ from steersman.clock import SystemEntropy
 from steersman.manifests import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
-from steersman_cli.commands.containers.attach import follow
+from steersman_cli.commands.containers.attach import follow, new_container_options
 from steersman_cli.commands.containers.logs import show_log
 from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
 from steersman_cli.framework.output import print_line
@@ -55,18 +55,7 @@ PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
     show_default=True,
     help="Security profile of the debug container.",
 )
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
-@click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container.")
-@click.option(
-    "--attach/--no-attach",
-    default=None,
-    help="Wait for the container to start, and attach to it.  [default: on with -i]",
-)
-@click.option(
-    "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
-)
-@click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
-@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
+@new_container_options
 @click.argument("words", nargs=-1, required=True, metavar="POD|node/NAME [-- COMMAND…]")
 @click.pass_obj
 def debug(session: Session, /, words: tuple[str, ...], **options: Any) -> int:

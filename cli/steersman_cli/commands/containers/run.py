@@ -11,7 +11,7 @@ import click
 from steersman.client import AsyncClient
 from steersman.manifests import Document
 from steersman.types import Pod
-from steersman_cli.commands.containers.attach import follow
+from steersman_cli.commands.containers.attach import follow, new_container_options
 from steersman_cli.commands.containers.logs import show_log
 from steersman_cli.commands.objects.delete import Deletion
 from steersman_cli.commands.objects.generators import meta
@@ -69,9 +69,7 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 )
 @click.option("--port", default=0, help="Port that the container exposes.")
 @click.option("--expose", is_flag=True, help="Also create a ClusterIP Service for the pod. Requires --port.")
-@click.option(
-    "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
-)
+@new_container_options
 @click.option("-l", "--labels", default="", metavar="KEY=VALUE,…", help="Labels for the pod.  [default: run=NAME]")
 @list_option("--annotations", metavar="KEY=VALUE", text="Annotations for the pod.")
 @click.option(
@@ -81,18 +79,9 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
     metavar="|".join(RESTART_POLICIES),
     help="Restart policy of the pod.",
 )
-@click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
 @click.option("--privileged", is_flag=True, help="Run the container in privileged mode.")
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
-@click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container.")
-@click.option(
-    "--attach/--no-attach",
-    default=None,
-    help="Wait for the container to start, and attach to it.  [default: on with -i]",
-)
 @click.option("--leave-stdin-open", is_flag=True, help="Keep standard input open after the first attach ends.")
 @click.option("--rm", is_flag=True, help="Delete the pod after it exits. Requires --attach or -i.")
-@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
 @duration_option("--pod-running-timeout", default=60.0, text="How long to wait for the pod to be running.")
 @overrides_option
 @write_options("steer-run", save_config=True)

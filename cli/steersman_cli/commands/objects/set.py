@@ -34,6 +34,14 @@ from steersman_cli.framework.session import Session, Target
 Change = Callable[[AsyncClient, Document], Awaitable[None]]
 
 _INVALID_VARIABLE_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_]")
+containers_option = click.option(
+    "-c",
+    "--containers",
+    "pattern",
+    default="*",
+    show_default=True,
+    help="Names of the containers to change. Wildcards are allowed.",
+)
 
 
 def pod_spec(document: Document) -> Document:
@@ -146,14 +154,7 @@ def image(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
 @selection_options
-@click.option(
-    "-c",
-    "--containers",
-    "pattern",
-    default="*",
-    show_default=True,
-    help="Names of the containers to change. Wildcards are allowed.",
-)
+@containers_option
 @click.option(
     "--limits", default="", metavar="RESOURCE=QUANTITY,…", help="Resource limits, such as cpu=200m,memory=512Mi."
 )
@@ -287,14 +288,7 @@ def subject(
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME KEY=VALUE… [KEY-…] [-]")
 @selection_options
-@click.option(
-    "-c",
-    "--containers",
-    "pattern",
-    default="*",
-    show_default=True,
-    help="Names of the containers to change. Wildcards are allowed.",
-)
+@containers_option
 @click.option(
     "-e", "--env", "more", multiple=True, metavar="KEY=VALUE", help="Environment variable to set. Can be repeated."
 )

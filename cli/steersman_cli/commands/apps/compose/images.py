@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from steersman_cli.commands.apps.compose.invocation import Invocation, say
-from steersman_cli.commands.apps.image import copy_errors, node_platforms
+from steersman_cli.commands.apps.image import node_platforms
 from steersman_cli.compose.builds import build_images
 from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.images import copying
@@ -64,7 +64,7 @@ def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
         else:
             platforms = [Platform.parse(service["platform"])] if service.get("platform") else default_platforms
             images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
-    with copy_errors(), ClusterRegistry.of(invocation.cluster) as registry:
+    with ClusterRegistry.of(invocation.cluster) as registry:
         for image, platforms in images.items():
             copying.pull(parse(image), registry, platforms, say)
     return list(images)
