@@ -35,6 +35,7 @@ export function Overview({ view, inside }) {
       <div>
         <${Problems} title="Problems" items=${problems} />
         <${Problems} title="In progress" items=${operations} />
+        <${Problems} title="Notes" items=${answer?.notes || []} />
         ${
           all.length > 0
             ? html`<${Nodes} view=${view} all=${all} inside=${inside} />`

@@ -6,17 +6,21 @@ import { get } from './api.js'
 import { apiPath } from './discovery.js'
 import { Icon } from './icons.js'
 import { Age, CommandLine, Mark, usePolled } from './parts.js'
-import { hrefOf, hrefOfText } from './route.js'
+import { hrefOf, hrefOfText, place } from './route.js'
 import { scope, store } from './store.js'
 
 const POLL_MS = 30000 // for problems that show in no status
 const OVERVIEW_APART_MS = 5000 // at least, because the member examines every workload
+const OUTCOME_POLL_MS = 3000
+const REPLACED_KINDS = ['Pod', 'ReplicaSet', 'Job'] // a fix to their workload creates new ones
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'new', wrong: 'bad', fine: 'ok', gone: 'done' } // by severity or state
 
 export const levelOf = ({ severity, state }) => LEVELS[severity || state] || 'new'
 
 // A clause can start with a name, whose case must stay.
 const sentence = (clause) => clause.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase()).replace(/[^.:]$/, '$&.')
+
+const causeOf = ({ cause, undecided }) => sentence(undecided ? `The cause is not known. Evidence: ${cause}` : cause)
 
 // The explanation on an object's page.
 export function Why({ parts, object, about, pods }) {
@@ -58,12 +62,12 @@ export function useProblems(symptoms) {
   return result.message || result.value?.query === query ? result : {}
 }
 
-// One row of the overview, which opens to the cause and the fix.
+// One row of the overview, with the best known cause. It opens to the fix.
 export function ProblemRow({ answer }) {
-  const { problem, object, patch, findings } = answer
+  const { problem, cause, object, patch, findings } = answer
   return html`<details class="problem-row">
     <summary>
-      <${Mark} level=${levelOf(answer)} /><span>${problem}</span>
+      <${Mark} level=${levelOf(answer)} /><span>${problem} ${cause && html`<span class="cause">${causeOf(answer)}</span>`}</span>
       ${patch && canAct() && html`<small class="pill">Fix available</small>`}<${Icon} name="chevron" />
     </summary>
     <${CauseAndFix} answer=${answer} affected=${findings}>
@@ -72,25 +76,41 @@ export function ProblemRow({ answer }) {
   </details>`
 }
 
-function CauseAndFix({ answer: { cause, fix, command, patch }, affected, children }) {
+function CauseAndFix({ answer, affected, children }) {
+  const { cause, fix, command, patch } = answer
   const canFix = patch && canAct()
   return html`<div class="diagnosis">
     <dl>
-      ${cause && html`<dt>Cause</dt><dd>${sentence(cause)}</dd>`}
+      ${cause && html`<dt>Cause</dt><dd>${causeOf(answer)}</dd>`}
       ${affected?.length > 0 && html`<dt>Affects</dt><dd><${Findings} items=${affected} namespace="" /></dd>`}
       ${(fix || command) && html`<dt>Fix</dt><dd>${fix && sentence(fix)}${command && !canFix && html`<${CommandLine} text=${command} />`}</dd>`}
     </dl>
-    <div class="actions">${canFix && html`<button type="button" class="primary" onClick=${() => openFix(patch)}>Fix</button>`}${children}</div>
+    <div class="actions">${canFix && html`<button type="button" class="primary" onClick=${() => openFix(answer)}>Fix</button>`}${children}</div>
   </div>`
 }
 
-function openFix(patch) {
+// Repeats the question after a fix, for as long as the dialog is open.
+function Outcome({ before: { object, patch, cause } }) {
+  const isReplaced = REPLACED_KINDS.includes(object.kind) && ['apps/v1', 'batch/v1'].includes(patch.object.apiVersion)
+  const subject = isReplaced ? patch.object : object
+  const path = apiPath([...place(subject), subject.namespace, subject.name])
+  const { value: answer, message } = usePolled(() => get(`/why${path}`), [], OUTCOME_POLL_MS)
+  if (!answer) return html`<p class="faint">${message || 'Checking whether the problem is gone…'}</p>`
+  const isGone = answer.state === 'fine' && answer.cause !== cause
+  return html`<p aria-live="polite">
+    <${Mark} level=${levelOf(answer)} />${isGone ? 'The problem is gone.' : `Not fixed yet: ${answer.answer}`}
+  </p>`
+}
+
+function openFix(answer) {
+  const { patch } = answer
   const { kind, namespace, name } = patch.object
   openAction({
     title: `Fix ${kind} ${namespace ? `${namespace}/` : ''}${name}`,
     verb: 'Apply fix',
     request: { action: 'fix', namespace, patch },
     Form: () => html`<ul class="patch">${patch.changes.map((change) => html`<li><code>${change}</code></li>`)}</ul>`,
+    outcome: !patch.nextSteps?.length && html`<${Outcome} before=${answer} />`,
     dangerous: patch.recreate,
     irreversible: patch.recreate,
     caveat: patch.recreate

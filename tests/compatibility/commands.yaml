@@ -3200,9 +3200,12 @@ steer why --filename: {takes: text, repeatable: true}
 steer why --fix: {takes: nothing}
 steer why --from: {takes: text}
 steer why --kustomize: {takes: text}
+steer why --no-wait: {takes: nothing, default: true}
 steer why --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer why --recursive: {takes: nothing}
 steer why --since: {takes: text}
+steer why --timeout: {takes: duration, default: 2m}
+steer why --wait: {takes: nothing, default: true}
 steer why --yes: {takes: nothing}
 steer why -R: {takes: nothing}
 steer why -f: {takes: text, repeatable: true}

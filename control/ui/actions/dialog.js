@@ -17,8 +17,9 @@ let show = () => {}
 // Show `props.View` in the dialog.
 export const openDialog = (props) => show(props)
 
-// action: { title, verb, request, Form?, check?, caveat?, dangerous?, irreversible?, onDone? }. `request` is what `steer ui` performs (see
+// action: { title, verb, request, Form?, check?, caveat?, dangerous?, irreversible?, onDone?, outcome? }. `request` is what `steer ui` performs (see
 // dashboardactions.py), `Form` edits it, `check` finds a mistake in it, and `caveat` says what an undo cannot bring back.
+// `outcome` is shown after the action has succeeded.
 export const openAction = (action) => show({ View: ActionSteps, action })
 
 export const openUndo = (revision) => show({ View: UndoSteps, revision })
@@ -87,6 +88,7 @@ function ActionSteps({ action, close }) {
             </p>`
             : !result.error && html`<p role="status">Done. There is no change to undo.</p>`
         }
+        ${!result.error && action.outcome}
         <${Warnings} texts=${result.warnings} />${result.revision > 0 && undoLimit}
       </div>
       <footer key="result">
@@ -125,7 +127,8 @@ function Forecast({ error, warnings, effects, fields, hidden, assumptions }) {
   if (error) return html`<${Problem} text=${error} />`
   const changed = effects.filter(([what]) => what === 'changed')
   const worstFirst = effects.toSorted(([a], [b]) => (EFFECT_LEVELS[b] === 'bad') - (EFFECT_LEVELS[a] === 'bad'))
-  return html`<ul class="effects">
+  return html`<${Warnings} texts=${warnings} />
+    <ul class="effects">
       ${worstFirst.map((effect) => {
         const [what, objects, details] = effect
         const changes = fields[changed.indexOf(effect)]
@@ -146,7 +149,6 @@ function Forecast({ error, warnings, effects, fields, hidden, assumptions }) {
     </ul>
     ${!effects.length && !hidden && html`<p>Nothing would change.</p>`}
     ${hidden > 0 && html`<p class="faint">${hidden} more objects would change, which you do not have permission to read.</p>`}
-    <${Warnings} texts=${warnings} />
     ${assumptions.map((assumption) => html`<p class="faint">Assumed: ${assumption}.</p>`)}`
 }
 

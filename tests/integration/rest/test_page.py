@@ -333,11 +333,13 @@ async def test_a_problem_is_fixed_with_the_keyboard_alone(rest: Rest, place: str
     )
     async with opened() as page:
         await page.evaluate(GO, f"?namespace={place.rpartition('/')[2]}")
-        await tab_to_and_press(page, "summary:has-text('typo')")
+        await tab_to_and_press(page, "summary:has-text('typo'):has-text('app=wbe')")
         await page.evaluate(AXE.read_text())
         assert await page.evaluate(SERIOUS_VIOLATIONS) == []
-        for button in ("Fix", "Apply fix", "Close"):
+        for button in ("Fix", "Apply fix"):
             await tab_to_and_press(page, f"button:text-is('{button}'):enabled:visible")
+        await page.get_by_text("Not fixed yet: Service typo").wait_for()  # no node runs the pod
+        await tab_to_and_press(page, "button:text-is('Close'):visible")
         await page.locator("main:focus-within").wait_for()
         assert (await rest.get(f"{place}/services/typo")).json["spec"]["selector"] == {"app": "web"}
 

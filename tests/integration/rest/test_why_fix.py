@@ -10,10 +10,16 @@ async def test_a_fix_needs_permission_and_confirmation(steer):  # noqa: F811
     await steer("create rolebinding alice --clusterrole view --user alice")
     assert "cannot patch" in await steer("--as alice why deployment/web --fix --yes")
     assert "nothing was changed" in await steer("why deployment/web --fix")
-    output = await steer("why deployment/web --fix --yes")
-    assert output.startswith(
-        "Problem: Deployment web is not rolling out changes\nCause:   it is paused\nFix:     resume it\n"
-    )
+    output = await steer("why deployment/web --fix --yes --no-wait")
+    assert "Cause:   it is paused" in output
     assert "spec.paused: true -> false" in output
     assert f"steer undo {output.split()[-1]}" in output
     assert "Cause:   it is scaled to 0" in await steer("why deployment/web")
+
+
+async def test_a_fix_that_leaves_a_problem_is_an_error(steer):  # noqa: F811
+    await steer("run api --image nginx --labels app=frontend")  # no node runs it
+    await steer("create service clusterip frontnd --tcp 80")
+    output = await steer("why service/frontnd --fix --yes --timeout 1s")
+    assert "steer undo" in output
+    assert "error: the change was made, but" in output

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, Final, Literal
 
 import click
@@ -29,11 +30,14 @@ from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.session import Document, Session, label_of
+from steersman_common.managers import Manager, manager_of
+from steersman_common.savedobjects import controller_of
 from steersman_common.shell import shell_command
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated
 EDIT_ATTEMPTS: Final = 10  # controllers may write the status between an edit's read and its write
+MAX_OWNERS: Final = 4  # owner references can form a cycle
 SOURCE: Final = "the YAML"  # the name of the editor's text in error messages
 
 
@@ -60,10 +64,12 @@ class Apply(_Action, frozen=True, tag="apply"):
         for manifest in manifests:
             document = manifest.document
             (result,) = await client.apply([document], namespace=self.namespace, validation="STRICT")
+            label = label_of(document["apiVersion"], document["kind"], manifest.name)
             if result.error is not None:
-                label = label_of(document["apiVersion"], document["kind"], manifest.name)
                 raise with_context(f"cannot apply {label}", result.error)
             warnings += result.warnings
+            if result.outcome == "CHANGED":
+                warnings += [f"{label}: {text}" for text in await _revert_warnings(client, result.document)]
         return warnings
 
 
@@ -144,8 +150,14 @@ class Scale(_ObjectAction, frozen=True, tag="scale"):
     replicas: int
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        await self.read(client)
-        return await self.patch(client, {"spec": {"replicas": self.replicas}}, "scale")
+        warnings = await _revert_warnings(client, await self.read(client))
+        with suppress(ApiError):  # the user may lack the permission
+            for autoscaler in (await client.list("autoscaling/v2/HorizontalPodAutoscaler", self.namespace)).items:
+                target = autoscaler["spec"]["scaleTargetRef"]
+                if self.replicas and (target["kind"], target["name"]) == (self.kind, self.name):  # 0 turns it off
+                    name = f"HorizontalPodAutoscaler {autoscaler['metadata']['name']}"
+                    warnings.append(Manager(name, "its minReplicas or maxReplicas").warning)
+        return warnings + await self.patch(client, {"spec": {"replicas": self.replicas}}, "scale")
 
 
 class Restart(_ObjectAction, frozen=True, tag="restart"):
@@ -162,17 +174,18 @@ class RollBack(_ObjectAction, frozen=True, tag="rollback"):
     revision: int = 0
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        await roll_back(client, await self.read_workload(client), self.revision)
-        return []
+        workload = await self.read_workload(client)
+        await roll_back(client, workload, self.revision)
+        return await _revert_warnings(client, workload.to_dict())
 
 
 class Delete(_ObjectAction, frozen=True, tag="delete"):
     """`steer delete --no-wait`."""
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        await self.read(client)
+        warnings = await _revert_warnings(client, await self.read(client))
         result = await client.delete(self.type, self.name, self.namespace, propagation="Background", uid=self.uid)
-        return list(result.warnings)
+        return [*warnings, *result.warnings]
 
 
 class Cordon(_ObjectAction, frozen=True, tag="cordon"):
@@ -236,8 +249,9 @@ class Edit(_ObjectAction, frozen=True, tag="edit"):
                     "edit, and edit again"
                 )
             metadata = patch.get("metadata", {}) | {"resourceVersion": current["metadata"]["resourceVersion"]}
+            warnings = _repeated_keys(self.text) + await _revert_warnings(client, current)
             try:
-                return _repeated_keys(self.text) + await self.patch(client, patch | {"metadata": metadata})
+                return warnings + await self.patch(client, patch | {"metadata": metadata})
             except ApiError as error:
                 attempts_left -= 1
                 if error.reason != "Conflict" or not attempts_left:
@@ -259,6 +273,22 @@ def conflicting_fields(patch: Document, original: Any, current: Any, prefix: str
             yield from conflicting_fields(value, before, now, f"{prefix}{key}.")
         elif now not in (before, value):
             yield f"{prefix}{key}"
+
+
+async def _revert_warnings(client: AsyncClient, document: Document) -> list[str]:
+    """Warn if a controller or a tool will revert a change. Name the topmost controller that the user can find."""
+    if controller_of(document).get("kind") in ("Job", "CronJob"):
+        return []  # they do not restore a run
+    namespace = document["metadata"].get("namespace", "")
+    with suppress(ApiError):
+        for _ in range(MAX_OWNERS):
+            if not (reference := controller_of(document)):
+                break
+            owner = await client.get(f"{reference['apiVersion']}/{reference['kind']}", reference["name"], namespace)
+            if not controller_of(owner):
+                break
+            document = owner
+    return [manager.warning] if (manager := manager_of(document)) else []
 
 
 def _repeated_keys(text: str) -> list[str]:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 import click
 
-from steersman.answers import Patch
+from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
+from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
@@ -23,6 +25,8 @@ from steersman_common.terminal import printable
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
 ATTEMPTS: Final = 10  # controllers may write the status between the read and the write
 DELETION_TIMEOUT_S: Final = 120.0  # after the pod's grace period
+POLL_S: Final = 2.0
+STABLE_S: Final = 6.0  # a container without probes is ready for a moment, even if it then crashes
 
 
 def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
@@ -64,6 +68,22 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
         )
 
     session.run(apply)
+
+
+async def wait_for_repair(
+    ask: Callable[[], Awaitable[Answer]], before: Answer, timeout: float, clock: Clock
+) -> Answer | None:
+    """Ask until the problem has been gone for `STABLE_S`, and return None. After `timeout`, return the last answer."""
+    failed_at = started = clock.monotonic()
+    while True:
+        answer = await ask()
+        if answer.state != "fine" or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
+            failed_at = clock.monotonic()
+            if failed_at - started >= timeout:
+                return answer
+        elif clock.monotonic() - failed_at >= STABLE_S:
+            return None
+        await asyncio.sleep(POLL_S)
 
 
 async def _forecast(client: AsyncClient, patch: Patch) -> list[str]:

@@ -12,11 +12,10 @@ steer why -f web.yaml                why the cluster refuses it
 from __future__ import annotations
 
 import datetime as dt
-import json
 import shutil
 import sys
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
 import click
@@ -27,15 +26,18 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import LogsRequest
+from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman_cli.framework.output import aligned, format_option, print_line
+from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
+from steersman_cli.framework.units import duration_option
 from steersman_common.durations import human_duration
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
 VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
+REPLACED_KINDS: Final = ("Pod", "ReplicaSet", "Job")  # a fix to their workload creates new ones
 LOG_LINES: Final = 5  # printed when a container's log shows the cause
 WIDTH: Final = 100  # when the terminal's width is unknown
 
@@ -62,7 +64,9 @@ AnswerWithLog = tuple[Answer, list[str]]  # an answer, and the last lines of the
 )
 @click.option("--from", "client", default="", metavar="POD", help="For a Service, follow a connection from this pod.")
 @click.option("--fix", is_flag=True, help="Show the suggested change and its forecast, and apply it if you confirm.")
-@click.option("-y", "--yes", is_flag=True, help="With --fix, do not ask for confirmation.")
+@yes_option("With --fix, do not ask for confirmation.")
+@click.option("--wait/--no-wait", default=True, show_default=True, help="With --fix, wait until the problem is gone.")
+@duration_option("--timeout", default="2m", text="How long --fix waits.")
 @format_option
 @click.pass_obj
 def why(
@@ -74,6 +78,8 @@ def why(
     output: str,
     fix: bool,
     yes: bool,
+    wait: bool,
+    timeout: float,
     **options: str,
 ) -> int:
     """Explain why an object is in its current state, and how to fix it.
@@ -95,8 +101,8 @@ def why(
       steer why delete pods
       steer why -f web.yaml
     """
-    if fix and (not what or files or options["at"] or options["since"] or output == "json"):
-        raise click.UsageError("--fix needs an object or a URL, and takes no -f, --at, --since or -o json")
+    if fix and (not what or files or options["at"] or options["since"] or output in DATA_FORMATS):
+        raise click.UsageError("--fix needs an object or a URL, and takes no -f, --at, --since or -o")
     if yes and not fix:
         raise click.UsageError("--yes applies only to --fix")
 
@@ -131,15 +137,17 @@ def why(
         return [(answer, await last_lines(api, answer.object.namespace, answer.log) if has_log and answer.log else [])]
 
     answers = session.run(work)
-    if output == "json":
+    if output in DATA_FORMATS:
         documents: Any = [answer.to_dict() for answer, _ in answers]
-        click.echo(json.dumps(documents if files else documents[0], indent=2))
+        print_data(output, documents if files else documents[0])
         return 0
     if fix:
         _fix(session, answers[0][0], yes=yes)
+        if wait:
+            _report_outcome(session, answers[0][0], work, timeout)
         return 0
     for answer, lines in answers:
-        _print(answer, lines)
+        print_answer(answer, lines)
     return 0
 
 
@@ -190,10 +198,40 @@ def _fix(session: Session, answer: Answer, *, yes: bool) -> None:
     _print_parts(replace(answer, command="") if answer.patch else answer)
     if answer.patch is not None:
         confirm_and_apply(session, answer.patch, yes=yes)
-    elif answer.state != "fine":
+    elif answer.state != "fine" or answer.managed_by:
         reason = "this problem has no automatic fix" if answer.problem else "the cluster is too old to offer fixes"
-        reason = f"the change belongs in {answer.managed_by}" if answer.managed_by else reason
+        reason = f"{answer.managed_by} would revert the change, so make it there" if answer.managed_by else reason
         raise click.ClickException(f"nothing was changed: {printable(reason)}")
+
+
+def _report_outcome(
+    session: Session, before: Answer, question: Callable[[AsyncClient], Awaitable[list[AnswerWithLog]]], timeout: float
+) -> None:
+    """Repeat the question after a fix. Raises click.ClickException unless the problem goes away."""
+    from steersman_cli.commands.insight.fix import wait_for_repair  # noqa: PLC0415 - loads the simulation's client
+
+    if before.patch is None:
+        return
+    if before.patch.next_steps:
+        raise click.ClickException("the change was made, but has no effect until you restart the pods as shown above")
+    fixed = before.patch.object
+
+    async def ask(api: AsyncClient) -> Answer:
+        if before.object.kind in REPLACED_KINDS and fixed.api_version in ("apps/v1", "batch/v1"):
+            kind = f"{fixed.api_version}/{fixed.kind}"
+            return await api.why(kind, fixed.name, fixed.namespace, timeout=session.timeout)
+        return (await question(api))[0][0]
+
+    click.echo(
+        f"Waiting up to {human_duration(timeout)} for the problem to go away. Ctrl-C keeps the change.", err=True
+    )
+    remaining = session.run(lambda api: wait_for_repair(lambda: ask(api), before, timeout, SystemClock()))
+    if remaining is None:
+        click.secho("The problem is gone.", fg="green", bold=True)
+        return
+    _print_parts(remaining)
+    outcome = "a problem remains" if remaining.state == "wrong" else "its effect is not confirmed"
+    raise click.ClickException(f"the change was made, but {outcome} after {human_duration(timeout)}: see above")
 
 
 def _print_parts(answer: Answer) -> None:
@@ -203,7 +241,8 @@ def _print_parts(answer: Answer) -> None:
         click.secho(printable(answer.answer), fg=colour, bold=True)
         return
     first = "Problem:" if answer.state == "wrong" else "State:"
-    for heading, text in ((first, answer.problem), ("Cause:", answer.cause), ("Fix:", answer.fix)):
+    cause = f"not known. Evidence: {answer.cause}" if answer.undecided and answer.cause else answer.cause
+    for heading, text in ((first, answer.problem), ("Cause:", cause), ("Fix:", answer.fix)):
         if text:
             wrapped = textwrap.wrap(
                 printable(text), _width() - len(INDENT), break_on_hyphens=False, break_long_words=False
@@ -222,10 +261,9 @@ def _print_problems(problems: Sequence[Answer]) -> None:
             rows.append([problem.severity, "", "cluster", printable(problem.cause)])
             continue
         others = f" (+{len(problem.findings)})" if problem.findings else ""
-        text = printable(problem.cause or problem.problem)
-        rows.append(
-            [problem.severity, about.namespace, f"{about.kind.lower()}/{about.name}{others}", " ".join(text.split())]
-        )
+        text = ("cause not known: " if problem.undecided else "") + printable(problem.cause or problem.problem)
+        severity = "note" if problem.state == "fine" else problem.severity
+        rows.append([severity, about.namespace, f"{about.kind.lower()}/{about.name}{others}", " ".join(text.split())])
     for line in aligned(rows):
         print_line(line if len(line) <= _width() else f"{line[: _width() - 1]}…")
     for problem in problems:
@@ -238,11 +276,11 @@ def _width() -> int:
     return max(shutil.get_terminal_size((WIDTH, 0)).columns, 40) if sys.stdout.isatty() else sys.maxsize
 
 
-def _print(answer: Answer, lines: Sequence[str]) -> None:
+def print_answer(answer: Answer, lines: Sequence[str]) -> None:
     _print_parts(answer)
     findings = [] if answer.problems else list(answer.findings)
-    if answer.problems:
-        _print_problems(answer.problems)
+    if answer.problems or answer.notes:
+        _print_problems([*answer.problems, *answer.notes])
     elif answer.problem and (answer.cause or answer.fix) and (findings or lines):
         click.echo("\nEvidence:")
     if lines and answer.log is not None:

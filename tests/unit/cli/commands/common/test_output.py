@@ -37,7 +37,7 @@ CONFIG_MAP: dict[str, Any] = {
         lambda: print_errors(bad_request(TEXT)),
         lambda: print_errors(bad_request(TEXT), ValueError(TEXT)),
         lambda: print_documents([CONFIG_MAP], "custom-columns=KEY:.data.key", single=True),
-        lambda: why._print(
+        lambda: why.print_answer(
             Answer(object=ObjectReference(), state="wrong", answer=TEXT, findings=(Finding(text=TEXT),)), []
         ),
     ],

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import datetime as dt
+import itertools
+from typing import Any
 
-from steersman.answers import Finding
+import pytest
+
+from steersman.answers import Answer, Finding
+from steersman.clock import ManualClock
 from steersman.traces import Span, Trace
 from steersman.transport import GrpcTransport
+from steersman.types.core import ObjectReference
 from steersman.v1 import objects_pb2 as pb
-from steersman_cli.commands.insight import trace, why
+from steersman_cli.commands.insight import fix, trace, why
 from steersman_cli.framework import onechange
 
 NOW = dt.datetime(2026, 1, 1, 12, 0, 10, tzinfo=dt.UTC)
@@ -56,3 +62,36 @@ async def test_all_writes_of_a_command_name_the_first_one(monkeypatch: object) -
     for _ in range(4):
         await transport.unary("Objects", "Apply", pb.ApplyRequest())
     assert [options.cause.revision for options in options] == [0, 0, 12, 12]
+
+
+def answer(state: str, **fields: Any) -> Answer:
+    return Answer(object=ObjectReference(kind="Pod", name="web"), state=state, answer="", **fields)
+
+
+@pytest.mark.parametrize(
+    ("answers", "is_repaired"),
+    [
+        ([answer("wrong"), answer("waiting"), *[answer("fine")] * 5], True),
+        ([answer("fine"), answer("wrong")], False),  # ready between crashes
+        ([answer("fine", cause="it is paused")], False),
+        ([answer("unknown")], False),
+    ],
+)
+async def test_a_repair_must_last(answers: list[Answer], is_repaired: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fix, "POLL_S", 0)
+    clock, replies = ManualClock(), itertools.cycle(answers)
+
+    async def ask() -> Answer:
+        clock.advance(2)
+        return next(replies)
+
+    assert (await fix.wait_for_repair(ask, answer("fine", cause="it is paused"), 60, clock) is None) == is_repaired
+
+
+def test_evidence_and_notes_are_not_printed_as_causes(capsys: pytest.CaptureFixture[str]) -> None:
+    symptom = answer("wrong", severity="critical", problem="0 of 1 pod ready", cause="it exits", undecided=True)
+    why.print_answer(symptom, [])
+    why.print_answer(answer("wrong", problems=(symptom,), notes=(answer("fine", cause="it is paused"),)), [])
+    printed = " ".join(capsys.readouterr().out.split())
+    assert "Cause: not known. Evidence: it exits" in printed
+    assert "critical pod/web cause not known: it exits note pod/web it is paused" in printed

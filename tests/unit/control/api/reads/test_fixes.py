@@ -5,7 +5,7 @@ import pytest
 
 from steersman.errors import ApiError
 from steersman_cli.commands.insight.fix import apply_fix
-from tests.e2e.diagnoses.cases import manifest
+from tests.e2e.diagnoses.shorthand import manifest
 from tests.unit.control.insight.why.world import crashed, waiting
 
 LIMITED = {"resources": {"limits": {"memory": "64Mi"}}}

@@ -1,0 +1,44 @@
+"""Finds the controller or tool that manages an object, and that reverts changes made by hand."""
+
+from __future__ import annotations
+
+from typing import Any, Final, NamedTuple
+
+from steersman_common.savedobjects import controller_of
+
+
+class Manager(NamedTuple):
+    """A manager's name, the place where users make lasting changes, and when it reverts other changes."""
+
+    name: str
+    source: str = "that object"
+    when: str = ""
+
+    @property
+    def warning(self) -> str:
+        reverts = f"will revert changes to what it sets {self.when}".rstrip()
+        return f"{self.name} manages this and {reverts}, so change {self.source}"
+
+
+# By the label or annotation that the tool sets. A tool comes before the tools that it runs.
+TOOLS: Final = {
+    "argocd.argoproj.io/tracking-id": Manager("Argo CD application", "its Git repository", "at its next sync"),
+    "kustomize.toolkit.fluxcd.io/name": Manager("Flux Kustomization", "its Git repository"),
+    "helm.toolkit.fluxcd.io/name": Manager("Flux HelmRelease", "its values", "by its next upgrade"),
+    "meta.helm.sh/release-name": Manager("Helm release", "its values or chart, and upgrade it", "at its next upgrade"),
+    "compose.steersman.io/project": Manager(
+        "Compose project", "its Compose file, and run `steer compose up`", "when it is next updated"
+    ),
+}
+
+
+def manager_of(document: dict[str, Any]) -> Manager | None:
+    """Return the object's controller, or else the tool that applied it."""
+    if owner := controller_of(document):
+        return Manager(f"{owner['kind']} {owner['name']}")
+    metadata = document["metadata"]
+    marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
+    for key, tool in TOOLS.items():
+        if key in marks:
+            return tool._replace(name=f"{tool.name} {marks[key].partition(':')[0]}")
+    return None
