@@ -55,6 +55,24 @@ def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[Change]
     return list(_mappings("", before, after))
 
 
+def walk(node: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield every field below a node, with the path that a change of it has.
+
+    >>> [path for path, _ in walk({"env": [{"name": "A"}]})]
+    ['env', 'env[A]', 'env[A].name']
+    """
+    children = []
+    if isinstance(node, Mapping):
+        children = [(_field_path(path, key), value) for key, value in node.items()]
+    elif isinstance(node, list):
+        name = _name_of(node)
+        is_named = name is not None and len({item[name] for item in node}) == len(node)
+        children = [(f"{path}[{item[name] if is_named else index}]", item) for index, item in enumerate(node)]
+    for child_path, child in children:
+        yield child_path, child
+        yield from walk(child, child_path)
+
+
 def _differences(path: str, before: Any, after: Any) -> Iterator[Change]:
     if path in IGNORED or before == after:
         return

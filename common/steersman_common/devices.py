@@ -1,4 +1,4 @@
-"""How an agent reports a container that waits for a device. `steer why` recognizes these texts."""
+"""How an agent reports a container that waits for a device. `steer why` recognizes the reason."""
 
 from typing import Final
 

@@ -1,22 +1,15 @@
 """Answers `steer why`: the problem, its cause and its fix, and the findings that support them.
 
-    answer(view, resource, namespace, name)
-        does not exist      absent.py, deletion.py      who deleted it, or that it was never created
-        being deleted       deletion.py                 what blocks the deletion
-        pods                pods.py, containers.py, probes.py, placement.py, rejections.py, configuration.py
-        container logs      clues.py, dependencies.py
-        recent changes      since.py                    what changed before the object broke
-        workloads           workloads.py, jobs.py, autoscalers.py, refusals.py
-        networking          services.py, loadbalancers.py, listeners.py, connections.py, ingresses.py, gateways.py
-        from a pod          clients.py, resolution.py   follows a real connection
-        volumes, nodes      claims.py, trashed.py, nodes.py, podnetwork.py
-        runs, but badly     rules/                      measurements, and well-known traps
-        any other kind      anything.py                 conditions and events
-    answer_url(view, url)   urls.py, requests.py        follows a real request
-    overview.answer(view)   overview.py                 the problems of all objects, grouped by cause
+Every answer takes the same three steps:
 
-A rule is a function from a `View` to explanations. The most severe explanation becomes the answer, and the others are
-listed below it. A rule must not guess, because a wrong answer costs more than "I don't know".
+1. Observe. An examiner is a function from a `View` and an object to explanations. Each is harm with a checked cause, a
+   symptom, or a note. `EXAMINERS` has those of the built-in kinds, and `anything.py` reads the conditions of all others.
+   `urls.py` and `clients.py` follow a real request.
+2. Investigate. `evidence.py` completes the most severe explanation, from the related objects (`graph.py`), their history
+   (`timeline.py`), the program's output (`errors.py`) and what the program needs (`dependencies.py`).
+3. Answer. `offers.py` words the result, and decides whether to offer a patch. `overview.py` does so for all objects.
+
+An examiner must not guess, because a wrong cause costs more than "not known".
 """
 
 from __future__ import annotations
@@ -33,29 +26,29 @@ from control.insight.why import (
     anything,
     autoscalers,
     certificates,
-    checks,
     claims,
     clients,
     deletion,
-    dependencies,
+    evidence,
     foreignsettings,
     gateways,
+    graph,
+    hazards,
     ingresses,
     jobs,
     nodes,
     pods,
     refusals,
-    rules,
     services,
     story,
     trashed,
     urls,
     workloads,
 )
-from control.insight.why import since as changed
-from control.insight.why.explanation import Explanation, Grade, by_severity, label
+from control.insight.why.explanation import Explanation, Field, Grade, by_severity, label, listed
+from control.insight.why.inspector import Unchecked
 from control.insight.why.offers import answer_of
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from control.registry import Resource
 from steersman import types
 from steersman.answers import Answer, Finding
@@ -67,7 +60,6 @@ from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.inspections import Url
 
-Document = dict[str, Any]
 Examine = Callable[[View, Any], Iterable[Explanation]]
 EXAMINERS: Final[dict[type[KubeObject], Examine]] = {
     types.Pod: pods.examine,
@@ -102,13 +94,19 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
             advice = trashed.how_to_restore(view, namespace, name, remedy.rstrip("?") or "create it")
             absence = replace(absence, remedy=advice or remedy)
         return structs.replace(_answer(view, reference, subject, [absence]), state=state)
-    results = [changed.examine(view, resource, document, since)] if since else []
+    key = graph.Key(resource, namespace if resource.namespaced else "", name)
     if client:
-        results += clients.follow(view, types.Service.from_dict(document), client)
+        results = clients.follow(view, types.Service.from_dict(document), client)
     else:
-        results += explanations(view, resource, document)
-    is_fine = results[0].grade >= Grade.PAST and not results[0].undecided
-    notes = list(checks.checked(view, document)) if is_fine and not client else []
+        results = explanations(view, key, document)
+    results[0] = investigated(view, key, results[0])
+    notes: list[Finding] = []
+    if results[0].grade >= Grade.NOTE and not results[0].undecided and not client:
+        notes += _examined(view, key, document)
+    if results[0].grade is Grade.FINE:
+        results[0] = evidence.of_healthy(view, key, results[0])
+    if since:
+        results.insert(0, evidence.since(view, key, since))
     notes += _notes(view, resource, document)
     question = [label(resource.kind, name), *(["--from", client] if client else [])]
     return _answer(view, reference, subject, results, question, notes)
@@ -123,14 +121,55 @@ def answer_url(view: View, url: Url, namespace: str) -> Answer:
     reference = ObjectReference(
         api_version=resource.api_version, kind=resource.kind, namespace=metadata["namespace"], name=metadata["name"]
     )
+    if document:
+        if steps[0].grade is Grade.WRONG and steps[0].pod is None:
+            path = "spec.tls" if (steps[0].state, resource.kind) == (certificates.INVALID, "Ingress") else "spec.rules"
+            steps[0] = replace(steps[0], fields=(*steps[0].fields, Field(path, resource.kind, reference.name)))
+        steps[0] = investigated(view, graph.Key(resource, reference.namespace, reference.name), steps[0])
     return _answer(view, reference, str(url), steps, [str(url)])
 
 
-def explanations(view: View, resource: Resource, document: Document) -> list[Explanation]:
+def explanations(view: View, key: graph.Key, document: Document, depth: int = 0) -> list[Explanation]:
     """The explanations of an object, the most severe first. There is at least one."""
-    namespace = document["metadata"].get("namespace", "")
-    followed = (dependencies.followed(view, namespace, cause) for cause in _examine(view, resource, document))
-    return by_severity(followed) or [Explanation(grade=Grade.FINE, state="exists")]
+    results = by_severity(
+        replace(result, grade=Grade.NOTE)
+        if result.if_needed and key.kind == "v1/Service" and not evidence.is_needed(view, key, result)
+        else result
+        for result in _examine(view, key.resource, document)
+    ) or [Explanation(grade=Grade.FINE, state="exists")]
+    if not key.resource.is_custom or key.resource.group == GROUP or depth >= evidence.MAX_DEPTH:
+        return results
+    fails = results[0].grade <= Grade.WAITING
+    used = [use.target for use in graph.uses(view, key) if fails and use.target.resource.is_custom]
+    for part in [*graph.owned(view, key), *used][: pods.MAX_EXAMINED_PODS]:  # the deepest failure explains most
+        if part != key and (body := view.get(part.kind, part.namespace, part.name)):
+            fault = explanations(view, part, body, depth + 1)[0]
+            if fault.grade is Grade.WRONG:
+                cause, origin = (
+                    f"{part} {fault.state}: {fault.cause}",
+                    fault.origin or label(part.resource.kind, part.name),
+                )
+                state = results[0].state if fails else "has a failing part"
+                return [replace(fault, state=state, cause=cause, origin=origin), *results]
+    return results
+
+
+def investigated(view: View, key: graph.Key, result: Explanation) -> Explanation:
+    """Add the evidence to harm, to a symptom, or to a note about a setting."""
+    is_open = result.grade <= Grade.DEGRADED or result.is_symptom or result.fields or result.error
+    return evidence.investigate(view, key, result) if is_open else result
+
+
+def _examined(view: View, key: graph.Key, document: Document) -> Iterator[Finding]:
+    """Say what an answer that found no harm rests on."""
+    related = [str(other) for other in graph.related(view, [key])[1:] if graph.last_state(view, other)]
+    yield Finding(text="checked: its status and events" + (f", and changes to {listed(related, 6)}" if related else ""))
+    for load in view.nodes.pod_loads(pods.running(view, document)):
+        measures = "throttling, memory and DNS lookups"
+        yield (
+            load.finding(measures) if isinstance(load, Unchecked) else Finding(text=f"asked the node about {measures}")
+        )
+        yield Finding(text="checked: restarts, probes, ports and volumes, but not whether the responses are correct")
 
 
 def refused(view: View, resource: Resource, namespace: str, name: str, verb: str, message: str) -> Answer:
@@ -139,10 +178,7 @@ def refused(view: View, resource: Resource, namespace: str, name: str, verb: str
     target = f"{resource.plural}{f' {name}' if name else ''}{f' in namespace {namespace}' if namespace else ''}"
     if not message:
         return Answer(object=reference, state="fine", answer=f"You may {verb} {target}.", revision=view.revision)
-    cause, remedy = refusals.reason(view, namespace, message)
-    rejection = Explanation(
-        grade=Grade.WRONG, state="is rejected", cause=cause, remedy=remedy, findings=(Finding(text=message),)
-    )
+    rejection = refusals.explain(view, namespace, message).behind("is rejected", Finding(text=message))
     return _answer(view, reference, "The request", [rejection])
 
 
@@ -151,7 +187,7 @@ def _examine(view: View, resource: Resource, document: Document) -> Iterator[Exp
     if resource.kind == "Namespace" and document["metadata"].get("deletionTimestamp"):
         return  # its conditions are False when all is well
     if not resource.is_custom:
-        yield from rules.examine(view, document)
+        yield from hazards.examine(view, document)
     yield from foreignsettings.examine(view, document)
     for kind, examine in EXAMINERS.items():
         if (resource.api_version, resource.kind) == (kind.API_VERSION, kind.KIND):
@@ -209,7 +245,8 @@ def _answer(
             findings=explanation.findings,
         )
         for explanation in rest
-        if explanation.cause != first.cause and not (explanation.grade is Grade.FINE and first.grade <= Grade.DEGRADED)
+        if not (explanation.cause == first.cause or (explanation.cause and explanation.cause in first.cause))
+        and not (explanation.grade is Grade.FINE and first.grade <= Grade.DEGRADED)
     ]
     return structs.replace(
         answer_of(view, reference, subject, first, question),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from difflib import get_close_matches
 
 from control.insight.why import deletion
-from control.insight.why.explanation import Explanation, Grade, label, listed
+from control.insight.why.explanation import Explanation, Grade, label, listed, wrong
 from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from control.registry import Resource
@@ -21,20 +21,16 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
     scope = f" in namespace {namespace}" if namespace else ""
     state = f"does not exist{scope}"
     if namespace and view.is_missing("Namespace", "", namespace):
-        return "wrong", Explanation(
-            grade=Grade.WRONG,
-            state=state,
-            cause=f"namespace {namespace} does not exist",
-            remedy=advise("choose another namespace with -n, or create it", "steer create namespace {}", namespace),
+        return "wrong", wrong(
+            state,
+            f"namespace {namespace} does not exist",
+            advise("choose another namespace with -n, or create it", "steer create namespace {}", namespace),
         )
     if namespace:
         other_namespaces = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
         if other_namespaces:
-            return "wrong", Explanation(
-                grade=Grade.WRONG,
-                state=state,
-                cause=f"it is in namespace {listed(other_namespaces)}",
-                remedy=f"try again with -n {other_namespaces[0]}",
+            return "wrong", wrong(
+                state, f"it is in namespace {listed(other_namespaces)}", f"try again with -n {other_namespaces[0]}"
             )
     existing_names = [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
     similar_names = get_close_matches(name, existing_names, 3, 0.6)

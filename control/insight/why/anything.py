@@ -3,76 +3,101 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
 
-from control.ingress.gateway.addresses import OWN_ADDRESS
-from control.insight.why import configuration, pods
-from control.insight.why.explanation import Explanation, Grade, as_clause, conditions_of, label, listed, warnings
-from control.insight.why.story import author
-from control.insight.why.view import View
+from control.ingress.gateway.definitions import GROUP
+from control.insight.why import configuration, errors, graph, pods
+from control.insight.why.explanation import (
+    Explanation,
+    Field,
+    Grade,
+    as_clause,
+    conditions_of,
+    label,
+    listed,
+    note,
+    warnings,
+    wrong,
+)
+from control.insight.why.view import Document, View
 from control.registry import Resource
 from steersman.answers import Finding
 from steersman.types import Pod
 from steersman.types.meta import PartialObject
 from steersman_common.references import config_map_names, secret_names
 
-Document = dict[str, Any]
-# Conditions that are bad when they are True; all others are bad when they are False.
-PROBLEM_CONDITIONS: Final = (
-    "Fail",
-    "Pressure",
-    "Stalled",
-    "Degraded",
-    "Error",
-    "Dangling",
-    "Conflict",
-    "NonStructural",
-    "Terminating",
-)
+# The ends of the condition types that report a failure, by their status. Others, such as Paused, may have either status.
+FAILURES: Final = {
+    "False": (
+        "Ready",
+        "Available",
+        "Healthy",
+        "Synced",
+        "Succeeded",
+        "Reconciled",
+        "Accepted",
+        "Established",
+        "Programmed",
+    ),
+    "True": ("Failed", "Failure", "Stalled", "Degraded", "Error", "Dangling", "Conflicted", "NonStructuralSchema"),
+}
+FAILED_WORDS: Final = ("fail", "error", "invalid", "degraded", "notfound")  # in a reason or a phase
+CHOSEN_WORDS: Final = ("suspend", "pause", "hibernat", "disabled", "stopped", "scaledtozero", "completed")
+SETTLE_S: Final = 60  # an operator gets this long to make its resource ready
 
 
 def examine(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
     """Explain an object from its conditions and events."""
-    obj = PartialObject.from_dict(document)
-    bad_conditions = [condition for condition in conditions_of(document.get("status")) if _is_bad(condition)]
-    recent_warnings = warnings(view, obj)
-    if resource.kind in ("ConfigMap", "Secret"):
+    obj, status = PartialObject.from_dict(document), document.get("status", {})
+    findings = list(warnings(view, obj))
+    key = graph.Key(resource, obj.namespace, obj.name)
+    reports = [
+        (f"has the condition {condition['type']}={condition['status']}", condition)
+        for condition in conditions_of(status)
+        if str(condition.get("type")).endswith(FAILURES.get(str(condition.get("status")), ()))
+    ]
+    for name in ("phase", "state") if isinstance(status, dict) else ():
+        if isinstance(phase := status.get(name), str) and phase.lower().startswith(FAILED_WORDS):
+            reports.append((f"has the {name} {phase}", {"reason": phase, "message": status.get("message")}))
+    is_ready = any((entry.get("type"), entry.get("status")) == ("Ready", "True") for entry in conditions_of(status))
+    for state, report in sorted(reports, key=lambda entry: entry[1].get("type") == "Ready")[:3]:  # Ready only sums up
+        failure = _reported(view, key, report).behind(state, *findings)
+        yield replace(failure, grade=Grade.NOTE) if is_ready and report.get("status") == "False" else failure
+    if findings and not reports and not is_ready:
+        yield note("", findings[0].text, "see the events below").behind("has warnings", *findings)
+    if conditions := [f"{entry.get('type')}={entry.get('status')}" for entry in conditions_of(status)]:
+        findings.append(Finding(text=f"conditions: {listed(conditions, 5)}"))
+    if key.kind in ("v1/ConfigMap", "v1/Secret"):
         yield from _outdated_in_pods(view, resource, document)
-    for condition in bad_conditions[:3]:
-        message = str(condition.get("message") or condition.get("reason") or "the condition has no message")
-        yield Explanation(
-            grade=Grade.WRONG,
-            state=f"has the condition {condition['type']}={condition['status']}",
-            cause=as_clause(message),
-            remedy="fix that, or read the log of the controller that sets this condition",
-            findings=recent_warnings,
-        )
-    if not bad_conditions and recent_warnings:
-        yield Explanation(
-            grade=Grade.WAITING,
-            state="has warnings",
-            cause=recent_warnings[0].text,
-            findings=recent_warnings,
-            remedy="see the events below",
-        )
-    if not bad_conditions and not recent_warnings:
-        good_conditions = [
-            f"{condition['type']}={condition['status']}" for condition in conditions_of(document.get("status"))
-        ]
-        findings = [Finding(text=f"conditions: {listed(good_conditions, 5)}")] if good_conditions else []
-        if resource.kind in ("ConfigMap", "Secret"):
-            users = [pod.name for pod in _referring_pods(view, resource, document)]
-            findings.append(Finding(text=f"used by pod {listed(users)}" if users else "no pod uses it"))
-        if (changed := author(view, resource, obj.namespace, obj.name)) is not None:
-            findings.append(changed)
+        users = [pod.name for pod in _referring_pods(view, resource, document)]
+        findings.append(Finding(text=f"used by pod {listed(users)}" if users else "no pod uses it"))
+    if not reports:
         yield Explanation(grade=Grade.FINE, state="has no known problems", findings=tuple(findings))
 
 
-def _is_bad(condition: Document) -> bool:
-    if condition.get("type") == OWN_ADDRESS:  # either value can be intended; `gateways` explains it
-        return False
-    bad = any(sign in str(condition.get("type")) for sign in PROBLEM_CONDITIONS)
-    return bool(condition.get("status") == ("True" if bad else "False"))
+def _reported(view: View, key: graph.Key, condition: Document) -> Explanation:
+    """Quote what a controller reports, with the fields whose values it mentions."""
+    reason, settings = str(condition.get("reason") or ""), graph.settings(view, key)
+    message = str(condition.get("message") or reason or "the condition has no message")
+    said = errors.words(message)
+    paths = [path for path, value in settings.items() if isinstance(value, str | int) and str(value) in said]
+    remedy = "fix that, or read the log of the controller that reports it"
+    failure = wrong("", as_clause(message), remedy, *(Field(path, key.kind, key.name) for path in paths[:3]))
+    failure = replace(failure, is_symptom=not condition.get("message"))
+    if (
+        any(word in reason.lower() for word in FAILED_WORDS)
+        or not key.resource.is_custom
+        or key.resource.group == GROUP
+    ):
+        return failure
+    if settings.get("spec.suspend") or settings.get("spec.paused") or any(map(reason.lower().count, CHOSEN_WORDS)):
+        return note("", failure.cause)
+    with suppress(ValueError, TypeError):  # no schema guarantees a valid time
+        if view.seconds_since(str(condition.get("lastTransitionTime"))) < SETTLE_S:
+            return replace(failure, grade=Grade.WAITING)
+    return failure
 
 
 def _outdated_in_pods(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:

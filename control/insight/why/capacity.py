@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from control.insight.why.explanation import Explanation, Grade
+from control.insight.why.explanation import Explanation, Grade, wrong
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.view import View
 from steersman import quantity
@@ -40,12 +40,7 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
         )
     if not full:
         return None
-    return Explanation(
-        grade=Grade.WRONG,
-        state="is running out of space",
-        cause=f"{subject} is {percent}% full",
-        remedy=_how_to_expand(view, claim),
-    )
+    return wrong("is running out of space", f"{subject} is {percent}% full", _how_to_expand(view, claim))
 
 
 def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Explanation]:
@@ -62,7 +57,7 @@ def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:
     if problem is None:
         return None
     cause = f"PersistentVolumeClaim {claim.name} is not writable. {problem.message}"
-    return Explanation(grade=Grade.WRONG, state=NOT_WRITABLE, cause=cause, remedy=CHECK_DISK)
+    return wrong(NOT_WRITABLE, cause, CHECK_DISK)
 
 
 def _used_percent(view: View, claim: PersistentVolumeClaim) -> int:

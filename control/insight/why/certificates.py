@@ -8,7 +8,7 @@ from typing import Final
 
 from control.ingress.acme.secrets import URGENT_AT, certificate_in, is_foreign
 from control.ingress.acme.settings import FAILED, ISSUED, ORDERED
-from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.explanation import Explanation, Grade, listed, wrong
 from control.insight.why.fixes import Advice, Remedy
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -41,11 +41,10 @@ def examine(view: View, namespace: str, uid: str) -> Iterator[Explanation]:
             yield Explanation(grade=Grade.WAITING, state=state, cause=cause)
         else:
             verb = "get" if secret is None else "update"
-            yield Explanation(
-                grade=Grade.WRONG,
-                state=f"cannot {verb} the certificate in Secret {name}",
-                cause=text,
-                remedy="fix that, and the cluster will retry (docs/guides/https.md)",
+            yield wrong(
+                f"cannot {verb} the certificate in Secret {name}",
+                text,
+                "fix that, and the cluster will retry (docs/guides/https.md)",
             )
 
 
@@ -54,11 +53,10 @@ def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
     secret = view.get(Secret, namespace, name)
     certificate = None if is_foreign(secret) else certificate_in(secret)
     if certificate is not None and certificate.at(URGENT_AT) < view.tls_time:
-        yield Explanation(
-            grade=Grade.WRONG,
-            state=f"has a certificate that is valid only until {rfc3339(certificate.not_after)}",
-            cause=f"Secret {name} was not renewed",
-            remedy="check that every member runs with --acme-email",
+        yield wrong(
+            f"has a certificate that is valid only until {rfc3339(certificate.not_after)}",
+            f"Secret {name} was not renewed",
+            "check that every member runs with --acme-email",
         )
 
 
@@ -96,4 +94,4 @@ def presented(view: View, certificate: Certificate, host: str, namespace: str) -
         trust = "it is self-signed" if certificate.self_signed else "whether clients trust its CA was not checked"
         text = f"TLS: {subject} is valid for {host} until {rfc3339(certificate.not_after)} ({trust})"
         return Explanation(grade=Grade.FINE, state="", findings=(Finding(text=text),))
-    return Explanation(grade=Grade.WRONG, state=INVALID, cause=cause, remedy=remedy)
+    return wrong(INVALID, cause, remedy)

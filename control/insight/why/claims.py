@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.insight.why import capacity, trashed
-from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, warnings, wrong
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
@@ -30,11 +30,10 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
             if view.is_missing(PersistentVolumeClaim, namespace, name):
                 existing_names = [other.name for other in view.list(PersistentVolumeClaim, namespace)]
                 hint = f" (existing claims: {listed(existing_names)})" if existing_names else ""
-                return Explanation(
-                    grade=Grade.WRONG,
-                    state=STATE,
-                    cause=f"PersistentVolumeClaim {name} does not exist in namespace {namespace}{hint}",
-                    remedy=trashed.how_to_restore(view, namespace, name, CREATE) or CREATE,
+                return wrong(
+                    STATE,
+                    f"PersistentVolumeClaim {name} does not exist in namespace {namespace}{hint}",
+                    trashed.how_to_restore(view, namespace, name, CREATE) or CREATE,
                 )
             continue
         problem = next((result for result in _binding(view, claim) if result.grade < Grade.PAST), None)
@@ -128,11 +127,10 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
 def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain whether a claim has a volume that pods can mount."""
     if claim.status.phase == "Lost":
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="has lost its volume",
-            cause=f"PersistentVolume {claim.spec.volume_name} was deleted",
-            remedy=_or_restore("create a new claim", claim.namespace, claim.name),
+        yield wrong(
+            "has lost its volume",
+            f"PersistentVolume {claim.spec.volume_name} was deleted",
+            _or_restore("create a new claim", claim.namespace, claim.name),
         )
     elif problem := next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None):
         state = "has lost its data" if problem.type == DATA_MISSING else "is not writable"
@@ -159,7 +157,7 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
 def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     name = claim.spec.storage_class_name
     subject = f"PersistentVolumeClaim {claim.name}"
-    notes = (*warnings(view, claim), *_volume_mismatches(view, claim))
+    notes = warnings(view, claim)
     if not name or not _is_provisioned(view, name):
         nearest = _nearest_volume(view, claim)
         if nearest is not None:
@@ -171,6 +169,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             grade=Grade.WRONG,
             state=STATE,
             cause=f"{subject} uses StorageClass {name}, which does not exist",
+            fields=(Field("spec.storageClassName", claim.KIND, claim.name),),
             remedy=f"create that class, or delete the claim and recreate it with an existing class ({listed(classes)}), "
             "because a claim's class cannot be changed"
             if classes
@@ -197,14 +196,15 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             remedy="create a matching volume, or use a StorageClass with a provisioner",
             findings=notes,
         )
-    failed = next((note for note in notes if note.text.startswith("ProvisioningFailed")), None)
-    if failed is not None:
-        if "access mode" in failed.text:
-            subject += f", which requests {listed(claim.spec.access_modes)}"
+    events = reversed(view.events(claim.uid, claim.namespace))
+    if failed := next((event for event in events if event.reason == "ProvisioningFailed"), None):
+        subject += (
+            f" (accessModes {listed(claim.spec.access_modes)}, storage {claim.spec.resources.requests.get('storage')})"
+        )
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
-            cause=f"provisioning failed for {subject}: {failed.text.partition(': ')[2]}",
+            cause=f"provisioning failed for {subject}: {failed.message}",
             remedy=f"fix the claim or StorageClass {name}",
             findings=notes,
         )
@@ -273,19 +273,7 @@ def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | N
             reasons.insert(0, (cause, remedy))
         else:
             return None
-    return Explanation(grade=Grade.WRONG, state=STATE, cause=reasons[0][0], remedy=reasons[0][1]) if reasons else None
-
-
-def _volume_mismatches(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
-    """Describe up to three unclaimed volumes that do not match a claim."""
-    findings = []
-    for volume in view.list(PersistentVolume):
-        claim_ref = volume.spec.claim_ref
-        if claim_ref is not None and claim_ref.uid:
-            continue
-        if mismatch := unfit(volume, claim):
-            findings.append(Finding(text=f"PersistentVolume {volume.name} does not match: {mismatch}"))
-    return tuple(findings[:3])
+    return wrong(STATE, reasons[0][0], reasons[0][1]) if reasons else None
 
 
 def _users(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:

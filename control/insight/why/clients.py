@@ -13,7 +13,7 @@ from dataclasses import replace
 from msgspec import structs
 
 from control.insight.why import connections, listeners, podnetwork, resolution, services
-from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several
+from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several, wrong
 from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -42,15 +42,14 @@ def _unusable_client(view: View, client: Pod | None, namespace: str, name: str) 
     state = f"cannot be checked from pod {name}"
     if client is not None:
         remedy = advise("find out why", "steer why pod/{}", name, namespace=namespace)
-        return Explanation(grade=Grade.WRONG, state=state, cause="that pod is not running", remedy=remedy)
+        return wrong(state, "that pod is not running", remedy)
     if not view.is_missing(Pod, namespace, name):
         cause = f"you may not read pods in namespace {namespace}"
         return Explanation(grade=Grade.WAITING, state=state, cause=cause, undecided=True)
-    return Explanation(
-        grade=Grade.WRONG,
-        state=state,
-        cause=f"pod {name} does not exist in namespace {namespace}",
-        remedy=f"use an existing pod: {listed(pod.name for pod in view.list(Pod, namespace))}",
+    return wrong(
+        state,
+        f"pod {name} does not exist in namespace {namespace}",
+        f"use an existing pod: {listed(pod.name for pod in view.list(Pod, namespace))}",
     )
 
 
@@ -201,12 +200,7 @@ class _Connection:
         attempt = f"a connection to port {number} of pod {pod.name} fails ({outcome})"
         if outcome is Outcome.REFUSED:  # the packets arrived, because a NetworkPolicy would drop them silently
             return (
-                Explanation(
-                    grade=Grade.WRONG,
-                    state="",
-                    cause=attempt,
-                    remedy="check that it listens" + (" on ::" if ":" in pod.status.pod_ip else ""),
-                )
+                wrong("", attempt, "check that it listens" + (" on ::" if ":" in pod.status.pod_ip else ""))
                 if listens
                 else None
             )
@@ -228,25 +222,18 @@ class _Connection:
         attempt = f"a connection to {host_port(self._service.spec.cluster_ip, port.port)} fails ({outcome})"
         if not pods_answer:
             cause = f"{attempt}, and you may not read the pods and policies behind it"
-            return Explanation(
-                grade=Grade.WRONG,
-                state=self._unreachable(port),
-                cause=cause,
-                remedy="ask the Service's owner to check it",
-            )
-        return Explanation(
-            grade=Grade.WRONG,
-            state=self._unreachable(port),
-            cause=f"the Service's rules on node {node} do not work: {attempt}, although its pods accept connections",
-            remedy=advise("if the Service did not change just now, check the node", "steer why node/{}", node),
+            return wrong(self._unreachable(port), cause, "ask the Service's owner to check it")
+        return wrong(
+            self._unreachable(port),
+            f"the Service's rules on node {node} do not work: {attempt}, although its pods accept connections",
+            advise("if the Service did not change just now, check the node", "steer why node/{}", node),
         )
 
     def _no_local_endpoint(self) -> Explanation:
-        return Explanation(
-            grade=Grade.WRONG,
-            state=self._unreachable(),
-            cause=f"its internalTrafficPolicy is Local, and node {self._client.spec.node_name} runs none of its ready pods",
-            remedy=fix_spec(
+        return wrong(
+            self._unreachable(),
+            f"its internalTrafficPolicy is Local, and node {self._client.spec.node_name} runs none of its ready pods",
+            fix_spec(
                 "set internalTrafficPolicy to Cluster, or run a pod there",
                 self._service,
                 internalTrafficPolicy="Cluster",

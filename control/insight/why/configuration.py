@@ -68,11 +68,9 @@ def entries(document: dict[str, Any]) -> dict[str, str]:
     return {**(document.get("data") or {}), **(document.get("binaryData") or {})}
 
 
-def mistakes(view: View, pod: Pod, container: Container, logged: str = "") -> Iterator[Reason]:
-    """The traps in the values that a container reads. With `logged`, only those that can cause this error."""
-    mounted = {mount.name for mount in container.volume_mounts}
-    volumes = [volume.to_dict() for volume in pod.spec.volumes if volume.name in mounted]
-    for use in dict.fromkeys(pod_references({"containers": [container.to_dict()], "volumes": volumes})):
+def mistakes(view: View, pod: Pod, logged: str = "") -> Iterator[Reason]:
+    """The traps in the values that a pod reads. With `logged`, only those that can cause this error."""
+    for use in dict.fromkeys(pod_references(pod.spec.to_dict())):
         if use.kind in ("ConfigMap", "Secret") and (document := view.get(use.kind, pod.namespace, use.name)):
             yield from _traps(document, [use], logged)
 
@@ -117,7 +115,7 @@ def _changed(
     findings, origin = (change,) if change is not None else (), label(use.kind, use.name)
     if writes[0].deleted and not use.optional:
         return Explanation(
-            grade=Grade.WRONG,
+            grade=Grade.NOTE,
             state="will fail at its next start",
             cause=f"{use.kind} {use.name} was deleted",
             remedy=advise("restore it", "steer undo {}", writes[0].kv.mod_revision),
@@ -132,7 +130,7 @@ def _changed(
         "environment variables are set only at the start" if use.in_environment else "subPath mounts are never updated"
     )
     return Explanation(
-        grade=Grade.DEGRADED if pod.ready else Grade.WRONG,
+        grade=Grade.NOTE,
         state="runs with outdated configuration",
         cause=f"{use.kind} {use.name} changed (key {listed(keys)}) after container {container.name} started, and {rule}",
         remedy=restart(view, pod, place),

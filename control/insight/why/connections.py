@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.explanation import Explanation, Field, Grade, listed, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.listeners import target_port
 from control.insight.why.view import View
@@ -38,6 +38,10 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
                 state=UNREACHABLE,
                 cause=f"NetworkPolicy {names} blocks all traffic to port {number} of its pods",
                 remedy="allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it",
+                if_needed=True,
+                fields=tuple(
+                    Field("spec.ingress", "NetworkPolicy", policy.key.partition("/")[2]) for policy in policies
+                ),
             )
         elif all(rule.peers is not None for rule in allowing_rules):
             peers = listed(_describe_peer(peer) for rule in allowing_rules for peer in rule.peers or ())
@@ -62,11 +66,10 @@ def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Exp
         decision = ingressproxy.decide(policies, sources[0], destination, namespaces)
         if not decision.allowed:
             name = decision.policy.partition("/")[2]
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="is served only at the nodes that run its pods",
-                cause=f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
-                remedy="add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
+            yield wrong(
+                "is served only at the nodes that run its pods",
+                f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
+                "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
             )
 
 
@@ -111,6 +114,7 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
         grade=Grade.WRONG,
         state=UNREACHABLE,
         cause=cause,
+        fields=(Field(f"spec.{decision.direction.lower()}", "NetworkPolicy", name),),
         remedy=Fix(f"add a rule to spec.{decision.direction.lower()}", f"networkpolicy/{name}", namespace=namespace),
         findings=tuple(
             Finding(text=text) for text in (f"pod {client.name} to pod {server.name}: {decision}", *doubts[:1])

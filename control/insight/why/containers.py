@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from difflib import get_close_matches
@@ -10,10 +9,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from control.insight.why import capacity, clues, devices, limits, listeners, probes, spelling
-from control.insight.why.explanation import Explanation, Grade, finding_of, several
-from control.insight.why.fixes import Fix, Reason, Remedy, advise, fix_container, reworded
-from control.insight.why.missing import created_since, missing, origin_in
+from control.insight.why import capacity, devices, errors, listeners, missing, probes, spelling, timeline
+from control.insight.why.explanation import Explanation, Field, Grade, finding_of, note, several, symptom, wrong
+from control.insight.why.fixes import Fix, Reason, advise, fix_container, reworded
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
@@ -29,12 +27,9 @@ from steersman_common.shell import shell_command
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
-KERNEL_ERROR: Final = re.compile(
-    r"cgroup|seccomp|apparmor|selinux|not supported|not implemented|no such device", re.IGNORECASE
-)
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
-SHELL_ERRORS: Final = {126: "is not executable", 127: "was not found in its image"}  # by exit code
+REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
 EVENT_DELAY_S: Final = 300  # repeated events are rate-limited, so the last one can be this old
 CRASH_LOOP_RESET_S: Final = 600  # after a run this long, a restart is not part of a crash loop, as in Kubernetes
@@ -82,6 +77,7 @@ class _Container:
         self.status = status
         self.title = f"{'init ' if is_init else ''}container {container.name}"
         self.is_init = is_init
+        self.log = LogReference(pod=pod.name, container=container.name)
         self.events = [event for event in events if event.involved_object.field_path.endswith(f"{{{container.name}}}")]
 
     def explain(self) -> Explanation | None:
@@ -124,7 +120,7 @@ class _Container:
 
     def _is_in_crash_loop(self, last: ContainerStateTerminated) -> bool:
         """Return whether a running container is probably between two crashes."""
-        if last.reason == "ContainerStatusUnknown":  # a reboot is no crash
+        if self._interruption(last) or self._is_cycle(last):
             return False
         started, finished = (
             parse_time(time) if time else self.view.now for time in (last.started_at, last.finished_at)
@@ -132,6 +128,21 @@ class _Container:
         lasted_s = (finished - started).total_seconds()
         repeated = self.status.restart_count > 1 or self._killed_by_probe() is not None
         return repeated and 0 <= lasted_s < CRASH_LOOP_RESET_S and self.running_s < lasted_s + STABLE_AFTER_S
+
+    def _is_cycle(self, ended: ContainerStateTerminated) -> bool:
+        """Return whether a run did its work and exited, as a worker does that relies on being restarted."""
+        lasted_s = self.view.seconds_since(ended.started_at) - self.view.seconds_since(ended.finished_at)
+        return not ended.exit_code and lasted_s >= STABLE_AFTER_S and self._killed_by_probe() is None
+
+    def _interruption(self, ended: ContainerStateTerminated) -> str:
+        """Describe the reboot that ended a run, or return ""."""
+        node, is_lost = self.pod.spec.node_name, ended.reason == "ContainerStatusUnknown"
+        boot = timeline.last_reboot(self.view, node) if is_lost or ended.exit_code in (0, 255, *STOP_CODES) else None
+        if boot and ended.started_at and ended.finished_at and ended.reason != "OOMKilled":
+            gap_s = (boot - parse_time(ended.finished_at)).total_seconds()
+            if parse_time(ended.started_at) < boot and -STABLE_AFTER_S < gap_s < REBOOT_S:
+                return f"node {node} rebooted {self.view.age(boot)} ago"
+        return f"node {node} lost track of {self.title}, as happens in a reboot or a power cut" if is_lost else ""
 
     def _is_between_crashes(self, last: ContainerStateTerminated) -> bool:
         """Return whether a container that is being created is the next attempt of a crash loop."""
@@ -143,28 +154,24 @@ class _Container:
         event = next((event for event in reversed(self.events) if event.reason == OOM_EVENT), None)
         if event is None or self.view.seconds_since(event.last_timestamp) > self.running_s:
             return None
-        return Explanation(
-            grade=Grade.WRONG,
-            state="has lost a process",
-            cause=f"a child process in {self.title} was OOM-killed: the container used more memory than {self._memory()}",
-            remedy=limits.raise_limit(self.workload, self.pod, self.container, "memory"),
-            findings=(finding_of(event),),
-        )
+        return self._out_of_memory(f"a child process in {self.title}").behind("has lost a process", finding_of(event))
 
-    def _memory(self) -> str:
+    def _out_of_memory(self, victim: str) -> Explanation:
+        """The limit hides how much the program needs, so there is no patch."""
         limit = self.container.resources.limits.get("memory")
-        return f"its limit of {limit}" if limit else "its node had available"
+        cause = (
+            f"{victim} was OOM-killed: it used more memory than {f'its limit of {limit}' if limit else 'its node had'}"
+        )
+        fix = Fix(f"raise the memory {'limit' if limit else 'request'}, or reduce its memory use", self.workload)
+        return wrong("", cause, fix, *self._fields("resources.limits.memory"))
+
+    def _fields(self, *paths: str) -> list[Field]:
+        return [Field.of(self.pod, self.container, path) for path in paths]
 
     def _initializing(self) -> Explanation:
-        log = LogReference(pod=self.pod.name, container=self.container.name)
-        lines = [line.strip() for line in self.view.read_log(self.pod.namespace, log) or () if line.strip()]
-        cause = f"{self.title} has not finished"
-        if lines:
-            cause += f", and last logged {clues.quoted(lines[-1])}"
         state = f"has been initializing for {human_duration(self.running_s)}"
-        return Explanation(
-            grade=Grade.WAITING, state=state, cause=cause, log=log, logged=tuple(lines[-5:]), is_symptom=True
-        )
+        waiting = symptom(state, f"{self.title} has not finished", "", *self._fields("command", "args"))
+        return replace(waiting, grade=Grade.WAITING, log=self.log)
 
     def _restarted(self, last: ContainerStateTerminated) -> str:
         return (
@@ -176,6 +183,7 @@ class _Container:
 
     def not_started(self, reason: str, message: str) -> Explanation:
         quote = Finding(text=f"{self.title} is waiting: {reason}: {message}")
+        fields = self._fields("image")
         if reason in PULL_FAILURES:
             cause, remedy = self._pull_failure(message)
         elif reason == "InvalidImageName":
@@ -188,30 +196,16 @@ class _Container:
                 f"image {self.container.image} is neither on the node nor in the cluster, and imagePullPolicy is Never"
             )
             remedy = "load it with `steer image load`, or set imagePullPolicy: IfNotPresent"
+            fields += self._fields("imagePullPolicy")
         elif reason == DEVICE_UNAVAILABLE:
             cause = f"{self.title} is waiting for a device on node {self.pod.spec.node_name}: {message}"
-            remedy = devices.how_to_get(self.view, self.pod, message)
-        elif message.startswith("CDI device injection failed"):
-            cause = f"{self.title} can't be started: {message}"
-            remedy = f"fix or regenerate the CDI spec files on node {self.pod.spec.node_name}"
-        elif "runAsNonRoot" in message:
-            cause = f"{self.title} can't be started: {message}"
-            remedy = Fix("change securityContext.runAsUser to a numeric ID other than 0", self.workload)
-        elif fixed := created_since(self.view, self.pod, message):
-            return fixed
+            remedy, fields = devices.check_plugin(self.view, self.pod.spec.node_name), []
+        elif absent := missing.of_pod(self.view, self.pod, self.workload, message):
+            return absent.behind("cannot start", quote)
         else:
-            cause, remedy = missing(self.view, self.pod, message, self.workload)
-            if not cause:
-                cause = f"{self.title} can't be started: {message or reason}"
-                remedy = Fix("change the field that the message names", self.workload)
-        return Explanation(
-            grade=Grade.WRONG,
-            state="cannot start",
-            cause=cause,
-            remedy=remedy,
-            findings=(quote, *self._recent_warnings(2)),
-            origin=origin_in(message),
-        )
+            cause, fix = f"{self.title} can't be started: {message or reason}", Fix("fix that error", self.workload)
+            return replace(wrong("cannot start", cause, fix), error=message, findings=(quote,))
+        return wrong("", cause, remedy, *fields).behind("cannot start", quote, *self._recent_warnings(2))
 
     def _pull_failure(self, message: str) -> Reason:
         """Return the cause and the remedy for a failed image pull."""
@@ -249,11 +243,6 @@ class _Container:
                     " (in a lab, `docker login` is enough)"
                 ),
             )
-        if "(http 5" in text:
-            return (
-                f"the registry of {image} returns an error: {runtime_message}",
-                "check the registry; the node keeps retrying",
-            )
         return (
             f"image {image} can't be pulled: {runtime_message}",
             self._set_image("fix this error, or use another image"),
@@ -276,7 +265,7 @@ class _Container:
     # --- containers that exit ---
 
     def ended(self, ended: ContainerStateTerminated, state: str, grade: Grade) -> Explanation:
-        """Explain a container's exit from its status, or else from its log."""
+        """Explain a container's exit from its status."""
         message = ended.message if ended.message is not UNSET else ""
         text = f"{self.title} exited with code {ended.exit_code} ({ended.reason})"
         findings = [Finding(text=f"{text}: {message.strip()}" if message else text, time=ended.finished_at or "")]
@@ -284,133 +273,43 @@ class _Container:
             findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
         previous = ended is not self.status.state.terminated
         log = LogReference(pod=self.pod.name, container=self.container.name, previous=previous)
-        explanation = Explanation(
-            grade=grade,
-            state=state,
-            findings=(*findings, *self._recent_warnings(2)),
-            log=log if ended.reason != "StartError" else None,
-        )
-        if reason := self._cause_from_status(ended):
-            is_symptom = self._killed_by_probe() == reason and not _has_patch(reason[1])
-            return replace(explanation, cause=reason[0], remedy=reason[1], is_symptom=is_symptom)
-        return self._from_log(explanation, ended, log)
+        explanation = self._exit(ended, message.strip(), log).behind(state, *findings, *self._recent_warnings(2))
+        return replace(explanation, grade=max(grade, explanation.grade), log=log)
 
-    def _from_log(self, explanation: Explanation, ended: ContainerStateTerminated, log: LogReference) -> Explanation:
-        """Complete the explanation of an exit that the status does not explain."""
-        code = ended.exit_code
-        symptom = f"{self.title} " + (
-            f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
-        )
-        lines = self.view.read_log(self.pod.namespace, log)
-        message = ended.message if ended.message is not UNSET else ""
-        template = "steer logs {} -c {} --previous" if log.previous else "steer logs {} -c {}"
-        read_log = advise("check its logs", template, log.pod, log.container, namespace=self.pod.namespace)
-        if conflict := listeners.dns_port_conflict(self.view, self.pod, self.container, lines or ()):
-            return replace(explanation, cause=f"{symptom}, and {conflict.text}", remedy=conflict.remedy)
-        if line := clues.error_line([*(lines or ()), *message.splitlines()]):
-            symptom += f" after logging {clues.quoted(line)}"
-            if clue := clues.explain(clues.Failure(self.view, self.pod, self.container, self.workload, line)):
-                return replace(explanation, cause=f"{symptom}: {clue.cause}", remedy=clue.remedy)
-            if code not in SIGNALS:
-                return replace(
-                    explanation,
-                    cause=symptom,
-                    remedy=replace(read_log, text="fix this error, or read the whole log"),
-                    logged=(line,),
-                    is_symptom=True,
-                )
-        elif code in SHELL_ERRORS:
-            cause = f"the command of {self.title} {SHELL_ERRORS[code]}"
-            return replace(explanation, cause=cause, remedy=Fix("change command and args", self.workload))
-        log_state = "its log could not be read" if lines is None else "its log does not explain the exit"
-        ruled_out = Finding(text=f"ruled out: the image, the memory limit, and a failed probe; {log_state}")
-        if not line:
-            symptom += " for an unknown reason"
-            symptom += f", after logging {clues.quoted(lines[-1].strip())}" if lines else ""
-        return replace(
-            explanation,
-            cause=symptom,
-            remedy=read_log,
-            findings=(*explanation.findings, ruled_out),
-            undecided=explanation.grade is not Grade.PAST,
-            is_symptom=True,
-        )
-
-    def _cause_from_status(self, ended: ContainerStateTerminated) -> Reason | None:
-        """Return the cause and the remedy for an exit, or None if only the log can explain it."""
-        code = ended.exit_code
+    def _exit(self, ended: ContainerStateTerminated, message: str, log: LogReference) -> Explanation:
+        code, command = ended.exit_code, self._fields("command", "args")
+        if code == 127:  # the program was not found
+            command += self._fields("image")
         if ended.reason == "OOMKilled":
-            return (
-                f"{self.title} was OOM-killed: it used more memory than {self._memory()}",
-                limits.raise_limit(self.workload, self.pod, self.container, "memory"),
-            )
-        if ended.reason == "ContainerStatusUnknown":
-            return (
-                f"its node lost track of {self.title}, as happens in a reboot or a power cut",
-                advise("if that was not planned, check the node", "steer why node/{}", self.pod.spec.node_name),
-            )
+            return self._out_of_memory(self.title)
+        if reboot := self._interruption(ended):
+            remedy = advise("if that was not planned, check the node", "steer why node/{}", self.pod.spec.node_name)
+            return wrong("", reboot, remedy)
         if killed := self._killed_by_probe():
             return killed
+        if hook := next((event for event in self.events if event.reason == "FailedPostStartHook"), None):
+            return symptom(
+                "", hook.message, Fix("change the hook", self.workload), *self._fields("lifecycle.postStart")
+            )
         if ended.reason == "StartError":
-            message = ended.message if ended.message is not UNSET else ""
-            cause, remedy = self._command_problem(message)
-            return f"{self.title} can't be started: {cause}", remedy
+            error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
+            return symptom("", f"{self.title} can't be started: {error}", fix, *self._fields("image"), error=error)
+        observed = f"{self.title} " + (
+            f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
+        )
         if code == 0:
-            return (
-                f"the command of {self.title} exits with code 0",
-                "use a command that keeps running, or a Job if it is meant to finish",
-            )
-        if code not in SIGNALS and code not in SHELL_ERRORS and (shortage := self._full_claim()):
-            return f"{self.title} exits with code {code}, and {shortage.cause}", shortage.remedy
-        if code not in SIGNALS and (taken := listeners.taken_port(self.view, self.pod, self.container)):
-            return f"{self.title} exits with code {code}, and {taken.text}", taken.remedy
-        return None
-
-    def _command_problem(self, message: str) -> Reason:
-        """Why the runtime could not run the command."""
-        program = self.container.command[0] if self.container.command else ""
-        mounted = clues.mount_of(self.pod, self.container, program)
-        if mounted is not None and "permission denied" in message and (mounted[1].config_map or mounted[1].secret):
-            return (
-                f"{program} comes from volume {mounted[1].name}, whose files are not executable",
-                Fix(
-                    "change the volume's defaultMode to 0755",
-                    self.workload,
-                    {
-                        "volumes": [
-                            {
-                                "name": mounted[1].name,
-                                "secret" if mounted[1].secret else "configMap": {"defaultMode": 0o755},
-                            }
-                        ]
-                    },
-                    self.pod,
-                ),
-            )
-        if " " in program and re.search("not found|no such file", message):
-            cause = f'its command "{program}" is a single string, which is taken as the name of a program'
-            text = "change command to a list with one item for each argument"
-            if not re.fullmatch(r"[\w ./=:-]+", program):  # it needs a shell
-                return cause, Fix(text, self.workload)
-            words = [*program.split(), *self.container.command[1:]]
-            return cause, fix_container(text, self.workload, self.pod, self.container, command=words)
-        if "no such file" in message and (
-            clue := clues.hidden_file(self.view, self.pod, self.container, self.workload, program)
-        ):
-            return f"{program} does not exist: {clue.cause}", clue.remedy
-        target = re.search(r'to rootfs at "([^"]+)".{0,1000}read-only file system', message)
-        parent = target[1].rpartition("/")[0] if target else ""
-        if target and (covering := clues.mount_of(self.pod, self.container, parent)):
-            return (
-                f"the read-only volume {covering[1].name} covers {covering[0].mount_path}, so {target[1]} cannot be mounted",
-                Fix("change the mount to another directory, or to single files with subPath", self.workload),
-            )
-        error = _runtime_error(message)
-        if KERNEL_ERROR.search(message) and "exec" not in error:
-            return error, advise(
-                "check whether the node's kernel supports this", "steer why node/{}", self.pod.spec.node_name
-            )
-        return error, Fix("change its command" if "exec" in error else "change what the message names", self.workload)
+            text = "use a command that keeps running, or a Job if it is meant to finish"
+            return note("", observed, text) if self._is_cycle(ended) else symptom("", observed, text, *command)
+        if code < 126 and (shortage := self._full_claim()):  # higher codes come from a shell or a signal
+            return wrong("", f"{observed}, and {shortage.cause}", shortage.remedy)
+        lines = self.view.read_log(self.pod.namespace, log) if self.pod.spec.host_network else None
+        taken = listeners.dns_port_conflict(self.view, self.pod, self.container, lines or ())
+        if taken := taken or (None if code in SIGNALS else listeners.taken_port(self.view, self.pod, self.container)):
+            return wrong("", f"{observed}, and {taken.text}", taken.remedy, *self._fields("ports"))
+        template = "steer logs {} -c {} --previous" if log.previous else "steer logs {} -c {}"
+        remedy = advise("read the whole log", template, log.pod, log.container, namespace=self.pod.namespace)
+        observed += f" and the message {errors.quoted(message.splitlines()[-1])}" if message else ""
+        return symptom("", observed, remedy, *command, error=message)
 
     def _full_claim(self) -> Explanation | None:
         """A full volume among those that the container writes to."""
@@ -419,8 +318,8 @@ class _Container:
         shortages = capacity.of_claims(self.view, self.pod.namespace, names)
         return next((shortage for shortage in shortages if shortage.grade == Grade.WRONG), None)
 
-    def _killed_by_probe(self) -> Reason | None:
-        """Return the cause and the remedy if a failed probe ended the container's last run."""
+    def _killed_by_probe(self) -> Explanation | None:
+        """Explain a failed probe that ended the container's last run."""
         kill = next(
             (event for event in reversed(self.events) if event.reason == "Killing" and "probe" in event.message), None
         )
@@ -442,30 +341,19 @@ class _Container:
         probe = probes.probe_of(self.container, kind)
         if probe is None:
             return Explanation(grade=Grade.WAITING, state="is not ready yet", findings=self._recent_warnings(2))
-        cause, remedy = self._failed_probe(kind)
-        starting = probes.may_be_starting(probe, probes.last_failure(self.events, kind), self.running_s)
-        return Explanation(
-            grade=Grade.WAITING if starting else Grade.WRONG,
-            state="is not ready",
-            cause=cause,
-            remedy=reworded(remedy, "wait for the application to start, or {}") if starting and remedy else remedy,
-            findings=self._recent_warnings(3),
-            is_symptom=not _has_patch(remedy),
-        )
+        failure = self._failed_probe(kind).behind("is not ready", *self._recent_warnings(3))
+        if self.running_s < probes.allowed_s(probe):
+            remedy = reworded(failure.remedy, "wait for the application to start, or {}")
+            failure = replace(failure, grade=Grade.WAITING, remedy=remedy)
+        return replace(failure, log=self.log)
 
-    def _failed_probe(self, kind: str, failure: str = "") -> Reason:
+    def _failed_probe(self, kind: str, failure: str = "") -> Explanation:
         failure = failure or probes.last_failure(self.events, kind)
-        return probes.explain(
-            self.view, self.pod, self.container, title=self.title, kind=kind, failure=failure, workload=self.workload
-        )
+        return probes.explain(self.view, self.pod, self.container, kind, failure, self.workload)
 
     def _recent_warnings(self, limit: int) -> tuple[Finding, ...]:
         warnings = [event for event in self.events if event.type == "Warning" and event.reason not in REDUNDANT_EVENTS]
         return tuple(finding_of(event) for event in reversed(warnings[-limit:]))
-
-
-def _has_patch(remedy: Remedy) -> bool:
-    return isinstance(remedy, Fix) and bool(remedy.patch)
 
 
 def _runtime_error(message: str) -> str:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
-from control.insight.why.explanation import Explanation, Grade, conditions_of, label, listed
+from control.insight.why.explanation import Explanation, Grade, as_clause, conditions_of, label, listed
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.pods import DISRUPTIONS
-from control.insight.why.story import is_person, root, story, writer
-from control.insight.why.view import View
+from control.insight.why.story import DELETION_MARK, deletion_request, is_person, root, story, writer
+from control.insight.why.view import Document, View
 from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.answers import Finding
@@ -20,8 +20,6 @@ from steersman.clock import rfc3339
 from steersman.types import Node, Pod
 from steersman_common.references import claim_names
 
-Document = dict[str, Any]
-DELETION_MARK: Final = b'"deletionTimestamp":'
 # The cause and the remedy for each built-in finalizer.
 KNOWN_FINALIZERS: Final = {
     "kubernetes.io/pv-protection": ("it is still bound to a claim", "delete the claim first"),
@@ -36,12 +34,7 @@ KNOWN_FINALIZERS: Final = {
 
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
     """Explain an object's deletion. `writes` is its history, newest first, starting with its removal."""
-    request_index = 0  # the deletion request: the write that set deletionTimestamp, or else the removal
-    for index, write in enumerate(writes[1:], 1):
-        if DELETION_MARK not in write.kv.value or write.deleted:
-            break
-        request_index = index
-    write = writes[request_index]
+    write = deletion_request(writes)
     last_version: Document = msgspec.json.decode(next((past.kv.value for past in writes if past.kv.value), b"{}"))
     finding = story(view, resource, namespace, name, write.kv.mod_revision)
     age, cause = view.age(write.time), ""
@@ -135,22 +128,8 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
                 if metadata["name"] in claim_names(pod) and not pod.finished
             ]
             if users:
-                staying = next((pod for pod in users if not pod.deleting), None)
-                remedy = (
-                    advise(
-                        "delete the pod first",
-                        "steer delete {}",
-                        label("pod", staying.name),
-                        namespace=metadata.get("namespace", ""),
-                    )
-                    if staying is not None
-                    else advise(
-                        "wait for the pod to stop, or see what delays it",
-                        "steer why {}",
-                        label("pod", users[0].name),
-                        namespace=metadata.get("namespace", ""),
-                    )
-                )
+                text = "stop the workload of that pod, or see what delays the pod"
+                remedy = advise(text, "steer why pod/{}", users[0].name, namespace=metadata["namespace"])
                 return Grade.WRONG, f"pod {listed([pod.name for pod in users])} still uses it", remedy
         elif finalizer in KNOWN_FINALIZERS:
             return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
@@ -209,7 +188,9 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, Remedy] | 
             if document["metadata"].get("deletionTimestamp"):
                 grade, cause, remedy = _blocker(view, resource, document)
                 # For a claim in use, report the pod instead.
-                if grade is Grade.WRONG and not cause.endswith("still uses it"):
+                if grade is Grade.WRONG and "kubernetes.io/pvc-protection" not in document["metadata"].get(
+                    "finalizers", ()
+                ):
                     name = f"{resource.kind} {document['metadata']['name']}"
                     return grade, f"{name} cannot be deleted: {cause}", remedy
     return None
@@ -217,19 +198,6 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, Remedy] | 
 
 def _namespace_blocker(document: Document) -> tuple[Grade, str, Remedy]:
     """Return the grade, cause and remedy that a terminating namespace's conditions give."""
-    conditions = {
-        condition["type"]: condition
-        for condition in conditions_of(document.get("status"))
-        if condition.get("status") == "True"
-    }
-    for kind, grade in (
-        ("NamespaceDeletionContentFailure", Grade.WRONG),
-        ("NamespaceFinalizersRemaining", Grade.WRONG),
-        ("NamespaceDeletionDiscoveryFailure", Grade.WRONG),
-        ("NamespaceContentRemaining", Grade.WAITING),
-    ):
-        if kind in conditions:
-            message = str(conditions[kind].get("message", ""))
-            remedy = "find out what keeps these objects" if grade is Grade.WRONG else ""
-            return grade, message[:1].lower() + message[1:], remedy
-    return Grade.WAITING, "its objects are deleted first", ""
+    active = [entry for entry in conditions_of(document.get("status")) if entry.get("status") == "True"]
+    cause = "; ".join(as_clause(entry.get("message", "")) for entry in active) or "its objects are deleted first"
+    return Grade.WRONG if any(entry["type"].endswith("Failure") for entry in active) else Grade.WAITING, cause, ""

@@ -1,17 +1,22 @@
-"""Follows a logged error to the Service that it names, so that the answer gives that Service's problem."""
+"""Checks what a failing program needs: the Services that its errors or its settings name, its rights, and its values."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import lookups, services
-from control.insight.why.explanation import Explanation, Grade, label
-from control.insight.why.fixes import in_namespace
+from control.insight.why import configuration, connections, errors, graph, permissions, services, spelling
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
+from control.insight.why.fixes import fix_spec, in_namespace
+from control.insight.why.listeners import selects, target_port
 from control.insight.why.view import View
-from steersman.types import Service
+from steersman.types import Pod, Service
+from steersman_common.inspections import PodLoad
 
+MAX_SERVICES: Final = 5  # the most addresses of one pod that are checked
+MIN_FAILURES: Final = 3  # many programs try an optional name once or twice
 # How resolvers and wait loops name a host that they cannot find.
 _UNRESOLVED: Final = re.compile(
     r"(?:bad address|server can't find|nslookup: can't resolve|could not (?:resolve host:?|translate host name)|"
@@ -19,36 +24,101 @@ _UNRESOLVED: Final = re.compile(
     r"['\"]?(?P<host>[a-z0-9][a-z0-9.-]*[a-z0-9])",
     re.IGNORECASE,
 )
-_CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|unreachable|waiting for", re.IGNORECASE)
-_HOST: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,251}[a-z0-9]")
+_CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|reach|waiting for", re.IGNORECASE)
 
 
-def followed(view: View, namespace: str, explanation: Explanation) -> Explanation:
-    """Extend an explanation with the missing or unreachable Service that its log lines name, if any."""
-    for line in reversed(explanation.logged):
-        if (match := _UNRESOLVED.search(line)) and (absent := lookups.absent_service(view, namespace, match["host"])):
-            return _continued(explanation, Explanation(grade=Grade.WRONG, state="", cause=absent[0], remedy=absent[1]))
-        for host in _HOST.findall(line) if _CONNECTION.search(line) else ():
-            service_key = lookups.service_of(host, namespace)
-            if service_key is None or view.get(Service, *service_key) is None:
-                continue
-            problem = services.backend_problem(view, *service_key)
-            if problem is not None and problem.grade is Grade.WRONG and problem.origin != explanation.origin:
-                origin = (problem.origin or label("service", service_key[1])) if service_key[0] == namespace else ""
-                cause = f"Service {service_key[1]} is unreachable: {problem.cause}"
-                remedy = in_namespace(problem.remedy, service_key[0])
-                return _continued(explanation, replace(problem, cause=cause, remedy=remedy, origin=origin))
-    return explanation
+def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
+    """Yield the faults that a logged error names, and that the cluster confirms."""
+    if (match := _UNRESOLVED.search(error)) and (fault := _unresolved(view, pod, match["host"])):
+        yield fault
+    # Of the Services that exist, only a headless one loses its name together with its pods.
+    headless = {entry.name for entry in view.list(Service, pod.namespace) if entry.headless}
+    if not headless.isdisjoint(match["host"].split(".")) if match else _CONNECTION.search(error):
+        said = errors.words(error)
+        by_address = (entry.name for entry in view.list(Service, pod.namespace) if entry.spec.cluster_ip in said)
+        named = dict(graph.services_in(view, pod.namespace, " ".join((*by_address, error))))
+        addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] in named}
+        yield from _unreachable(view, pod, addresses or dict.fromkeys(named.items()))
+    if reason := permissions.logged_denial(view, pod, error):
+        yield wrong("", *reason, Field("serviceAccountName"))
+    yield from (wrong("", *reason) for reason in configuration.mistakes(view, pod, error) if error)
 
 
-def _continued(explanation: Explanation, problem: Explanation) -> Explanation:
-    """Append a dependency's problem to an explanation's cause, and use the dependency's remedy."""
-    return replace(
-        explanation,
-        grade=min(explanation.grade, problem.grade),
-        cause=f"{explanation.cause}, and {problem.cause}",
-        remedy=problem.remedy,
-        findings=(*explanation.findings, *problem.findings),
-        origin=problem.origin or explanation.origin,
-        undecided=problem.undecided,
-    )
+def suspected(view: View, pod: Pod) -> Iterator[Explanation]:
+    """Yield the faults of the Services that a pod's settings name. The pod may not need them."""
+    return _unreachable(view, pod, _addresses(view, pod))
+
+
+def _addresses(view: View, pod: Pod) -> dict[tuple[graph.Key, str], Field | None]:
+    return {
+        address: field
+        for field, value in errors.inputs(view, pod)
+        if graph.is_program_input(field.path)
+        for address in graph.services_in(view, pod.namespace, str(value))
+    }
+
+
+def _unreachable(view: View, pod: Pod, addresses: dict[tuple[graph.Key, str], Field | None]) -> Iterator[Explanation]:
+    for ((_, namespace, name), port), field in list(addresses.items())[:MAX_SERVICES]:
+        service = view.get(Service, namespace, name)
+        if service is not None and selects(service, pod):
+            continue  # its fault is a consequence
+        problem = services.backend_problem(view, namespace, name, "" if service and service.headless else port)
+        if problem := problem or (_denial(view, pod, service, port) if service else None):
+            fields = (*problem.fields, field) if field and not problem.pod else problem.fields
+            is_named = problem.cause.startswith(f"Service {name}")
+            yield replace(
+                problem,
+                cause=problem.cause if is_named else f"Service {name} is unreachable: {problem.cause}",
+                remedy=in_namespace(problem.remedy, namespace),
+                origin=(problem.origin or label("service", name)) if namespace == pod.namespace else "",
+                fields=fields if namespace == pod.namespace else (),
+            )
+
+
+def _denial(view: View, client: Pod, service: Service, number: str) -> Explanation | None:
+    """Explain a NetworkPolicy that blocks this port or, without a number, every port."""
+    denials = [
+        connections.between(view, client, server, port.protocol, target_port(server, port)).denial
+        for server in (services.endpoints(view, service)[:1] if service.spec.selector and client.status.pod_ip else ())
+        for port in service.spec.ports
+        if number in ("", str(port.port))
+    ]
+    return denials[0] if denials and all(denials) else None
+
+
+def failed_lookups(view: View, pod: Pod, load: PodLoad) -> Explanation | None:
+    """Explain repeated failures. A host name may come from a Secret, so only callers who may exec see it."""
+    state, minimum = "has failing DNS lookups", MIN_FAILURES if pod.ready else 1
+    hosts = [host for host, count in (load.failed_lookups or {}).items() if count >= minimum]
+    if not hosts:
+        return None
+    if not view.nodes.may_exec(pod):
+        remedy = "to see the names, ask as a user who may create pods/exec"
+        return replace(wrong(state, f"DNS lookups of pod {pod.name} keep failing", remedy), grade=Grade.NOTE)
+    fault = _unresolved(view, pod, hosts[0]) or wrong("", "", "fix the host name, or check the node's DNS servers")
+    cause = f"lookups of {listed(hosts)} keep failing{fault.cause and ': '}{fault.cause}"
+    return replace(fault, grade=Grade.NOTE, state=state, cause=cause, error=f"'{hosts[0]}'")
+
+
+def _unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
+    """Explain why a name of the cluster has no DNS record."""
+    short = host.removesuffix(".cluster.local").removesuffix(".svc").removesuffix(f".{pod.namespace}")
+    member, _, name = short.rpartition(".")
+    if (own := view.get(Service, pod.namespace, name)) and own.headless and selects(own, pod):
+        if member and pod.spec.subdomain != name:
+            cause = f"the pod's subdomain, which is a StatefulSet's serviceName, is not {name}"
+            return wrong("", cause, f"recreate its workload with the name {name} in that field")
+        if member in ("", pod.spec.hostname or pod.name) and not (pod.ready or own.spec.publish_not_ready_addresses):
+            fix = fix_spec(f"set publishNotReadyAddresses in Service {name}", own, publishNotReadyAddresses=True)
+            return wrong("", f"its own DNS name {short} is published only once the pod is ready", fix)
+    place = graph.service_of(host, pod.namespace)
+    if place is None or not view.is_missing(Service, *place):
+        return None
+    namespace, name = place
+    cause, remedy = f"Service {name} does not exist in namespace {namespace}", "create it, or fix the host name"
+    if similar := [other.name for other in view.list(Service, namespace) if spelling.is_similar(name, other.name)]:
+        remedy = f"change the host name to {similar[0]}, or create the Service"
+    elif others := [other.namespace for other in view.list(Service) if other.name == name]:
+        cause, remedy = f"{cause}, only in {listed(others)}", f"use {name}.{others[0]} as the host name"
+    return replace(wrong("", cause, remedy), error=f"'{host}'")

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.explanation import Explanation, listed, wrong
 from control.insight.why.fixes import Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from steersman import quantity
 from steersman.types import Node, Pod
-from steersman_common.devices import TOO_FEW_DEVICES
 
 PLUGIN_DIRECTORY: Final = "/device-plugins"  # the end of the hostPath through which a plug-in registers
 
@@ -24,18 +23,10 @@ def not_offered(view: View, resource: str, eligible: Collection[str]) -> Reason 
         healthy = quantity.amount(resource, node.status.allocatable.get(resource, "0"))
         if not healthy:
             cause = f"node {node.name} offers none: its device plug-in is not running, or found no healthy device"
-            return cause, _check_plugin(view, node.name)
+            return cause, check_plugin(view, node.name)
         if healthy < capacity:
-            return f"only {healthy} of {capacity} on node {node.name} are healthy", _check_plugin(view, node.name)
+            return f"only {healthy} of {capacity} on node {node.name} are healthy", check_plugin(view, node.name)
     return None
-
-
-def how_to_get(view: View, pod: Pod, message: str) -> Remedy:
-    """The remedy for a container that waits for a device on its node."""
-    check = _check_plugin(view, pod.spec.node_name)
-    if message.startswith(TOO_FEW_DEVICES):
-        return reworded(check, "free a device by deleting another pod on that node, or {}")
-    return check
 
 
 def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
@@ -46,18 +37,18 @@ def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
         for allocated in status.allocated_resources_status or ():
             devices = allocated.get("resources") or ()
             if failed := [device["resourceID"] for device in devices if device.get("health") == "Unhealthy"]:
-                yield Explanation(
-                    grade=Grade.WRONG,
-                    state="has an unhealthy device",
-                    cause=(
-                        f"the device plug-in reports {allocated['name']} {listed(failed)} "
-                        f"of container {status.name} as unhealthy"
+                yield wrong(
+                    "has an unhealthy device",
+                    f"the device plug-in reports {allocated['name']} {listed(failed)} "
+                    f"of container {status.name} as unhealthy",
+                    reworded(
+                        check_plugin(view, pod.spec.node_name),
+                        "recreate the pod so that it gets a healthy device, and {}",
                     ),
-                    remedy=f"recreate the pod so that it gets a healthy device, and {_check_plugin(view, pod.spec.node_name)}",
                 )
 
 
-def _check_plugin(view: View, node: str) -> Remedy:
+def check_plugin(view: View, node: str) -> Remedy:
     """Suggest a device plug-in to check. The API does not say which pod serves a resource, so prefer an unready one."""
     pods = view.list(Pod) if view.may_list(Pod, "") else []
     plugins = [pod for pod in pods if pod.spec.node_name == node and not pod.finished and _is_plugin(pod)]

@@ -1,26 +1,40 @@
-"""The explanations that rules produce, and helpers for their wording. The most severe one becomes the answer."""
+"""The explanations that examiners produce, and helpers for their wording. The most severe one becomes the answer."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import IntEnum
-from typing import Any
+from typing import Any, NamedTuple
 
 from control.insight.why.fixes import Remedy
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
-from steersman.types import Event, KubeObject
+from steersman.types import Event, KubeObject, Pod
+from steersman.types.core import Container
 
 
 class Grade(IntEnum):
     """The severity of an explanation. Lower values are more severe."""
 
-    WRONG = 0  # needs someone to act
-    DEGRADED = 1  # works, but is slow, flaky or probably misconfigured
+    WRONG = 0  # harm was observed, and someone must act
+    DEGRADED = 1  # works, but was observed to be slow or flaky
     WAITING = 2  # in progress, or may resolve itself
-    PAST = 3  # informational, such as a problem that is over
-    FINE = 4
+    NOTE = 3  # a state that the user chose, or a setting that does no observed harm
+    PAST = 4  # informational, such as a problem that is over
+    FINE = 5
+
+
+class Field(NamedTuple):
+    """A field of an object. Without a kind, the path is relative to the spec of the failing pod."""
+
+    path: str
+    kind: str = ""
+    name: str = ""
+
+    @classmethod
+    def of(cls, pod: Pod, container: Container, path: str) -> Field:
+        return cls(f"{'containers' if container in pod.spec.containers else 'initContainers'}[{container.name}].{path}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,10 +47,12 @@ class Explanation:
         remedy: an instruction to the reader.
         origin: the object that causes the problem, such as "node/n1". Empty for the explained object itself.
         undecided: the evidence is inconclusive. Unless the grade is WRONG, the answer's state is "unknown".
-        logged: the log lines that the cause rests on, if nothing explains them yet.
-        is_symptom: the application fails or waits, and nothing in its spec explains that.
-        rule: the name of the rule, if it is one of `rules/`.
-        often_intended: show this only when the user asks about the object, and not in the list of all problems.
+        is_symptom: `cause` is only an observation, so the answer says that the cause is not known.
+        pod: the pod that shows the problem.
+        fields: the settings that the cause is about.
+        error: what a program reported. The settings that it mentions are evidence.
+        rule: the name of a hazard, with which users can turn it off.
+        if_needed: a Service's fault that is only a note, unless something needs the Service.
     """
 
     grade: Grade
@@ -47,14 +63,31 @@ class Explanation:
     log: LogReference | None = None
     origin: str = ""
     undecided: bool = False
-    logged: tuple[str, ...] = ()
+    pod: Pod | None = None
+    fields: tuple[Field, ...] = ()
+    error: str = ""
     is_symptom: bool = False
     rule: str = ""
-    often_intended: bool = False
+    if_needed: bool = False
 
     def behind(self, state: str, *findings: Finding) -> Explanation:
         """Reuse this cause and remedy to explain the `state` of a dependent object."""
         return replace(self, state=state, findings=(*findings, *self.findings))
+
+
+def wrong(state: str, cause: str, remedy: Remedy = "", *fields: Field) -> Explanation:
+    """Observed harm, with a cause that was checked."""
+    return Explanation(grade=Grade.WRONG, state=state, cause=cause, remedy=remedy, fields=fields)
+
+
+def symptom(state: str, observed: str, remedy: Remedy, *fields: Field, error: str = "") -> Explanation:
+    """Observed harm, whose cause is not known."""
+    return replace(wrong(state, observed, remedy, *fields), is_symptom=True, error=error)
+
+
+def note(state: str, cause: str, remedy: Remedy = "", *fields: Field) -> Explanation:
+    """A state or setting that does no observed harm."""
+    return Explanation(grade=Grade.NOTE, state=state, cause=cause, remedy=remedy, fields=fields)
 
 
 def with_pronoun(subject: str, cause: str) -> str:
@@ -72,13 +105,8 @@ def as_clause(message: str) -> str:
 
 
 def by_severity(explanations: Iterable[Explanation]) -> list[Explanation]:
-    """Sort explanations, most severe first. Within a grade, those of `rules/` come last."""
-    return sorted(explanations, key=lambda explanation: (explanation.grade, bool(explanation.rule)))
-
-
-def title(obj: KubeObject) -> str:
-    """Name an object for a sentence: "Pod web-1"."""
-    return f"{obj.KIND} {obj.name}"
+    """Sort explanations, most severe first. Within a grade, checked causes come before symptoms."""
+    return sorted(explanations, key=lambda entry: (entry.grade, entry.is_symptom, bool(entry.rule)))
 
 
 def label(kind: str, name: str) -> str:
@@ -123,4 +151,4 @@ def warnings(view: View, obj: KubeObject, limit: int = 3) -> tuple[Finding, ...]
 def conditions_of(status: Any) -> tuple[Any, ...]:
     """Return the conditions of an untyped status, skipping malformed entries."""
     conditions = status.get("conditions") if isinstance(status, dict) else None
-    return tuple(condition for condition in conditions or () if isinstance(condition, dict))
+    return tuple(entry for entry in conditions if isinstance(entry, dict)) if isinstance(conditions, list) else ()

@@ -8,7 +8,7 @@ from typing import Any, Final
 from control import admission
 from control.admission import foreignsettings
 from control.ingress import traefik
-from control.insight.why.explanation import Explanation, Grade
+from control.insight.why.explanation import Explanation, Grade, wrong
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.types import Service
@@ -17,7 +17,7 @@ from steersman_common import foreign
 STATES: Final = {
     foreign.CLOSED: (Grade.WRONG, "answers 503"),
     foreign.BROKEN: (Grade.WRONG, "does not work as written"),
-    foreign.IGNORED: (Grade.DEGRADED, "has an unsupported setting"),
+    foreign.IGNORED: (Grade.NOTE, "has an unsupported setting"),
     foreign.DIFFERENT: (Grade.PAST, "may behave differently than on k3s"),
 }
 NEW_CLUSTER: Final = {"metadata": {"annotations": {foreign.ENABLED: "true"}}}
@@ -38,7 +38,7 @@ def closed_backend(view: View, service: Service) -> Iterator[Explanation]:
     """Explain an Ingress that returns 503 because its Service has an unsupported access restriction."""
     if (finding := traefik.restriction(service)) and is_enabled(view):
         cause = f"Service {service.name}'s {finding.problem}"
-        yield Explanation(grade=Grade.WRONG, state="answers 503", cause=cause, remedy=finding.remedy)
+        yield wrong("answers 503", cause, finding.remedy)
 
 
 def is_enabled(view: View) -> bool:

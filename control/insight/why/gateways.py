@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 from control.ingress.gateway.addresses import SHARED_ADDRESS
 from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.insight.why import requests, services
-from control.insight.why.explanation import Explanation, Grade, conditions_of
+from control.insight.why.explanation import Explanation, Grade, conditions_of, note, wrong
 from control.insight.why.fixes import Fix
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from steersman.answers import Finding
 from steersman_common.inspections import Url
 
-Document = dict[str, Any]
 GATEWAY: Final = f"{GROUP}/v1/Gateway"
 MAX_LISTENERS: Final = 8  # the most listeners whose ports and certificates are checked
 
@@ -27,8 +26,7 @@ def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
         return
     for condition in conditions_of(gateway.get("status") or {}):
         if condition.get("reason") == ROUTES_SHARED and not _shares_on_purpose(gateway):
-            cause, _, remedy = condition["message"].rpartition("; ")
-            yield Explanation(grade=Grade.WAITING, state="does not keep its routes private", cause=cause, remedy=remedy)
+            yield note("does not keep its routes private", condition["message"])
     for listener in _http_listeners(gateway)[:MAX_LISTENERS]:
         url = requests.sample_url(listener["protocol"].lower(), listener.get("hostname", ""), listener["port"], "/")
         if url is not None:
@@ -77,11 +75,8 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
         for condition in conditions_of(parent):
             if condition["status"] == "False" and condition["type"] in states:
                 cause = condition.get("message") or condition.get("reason", "")
-                yield Explanation(
-                    grade=Grade.WRONG,
-                    state=states[condition["type"]],
-                    cause=cause,
-                    remedy=Fix("fix that, or the route", target, namespace=namespace),
+                yield wrong(
+                    states[condition["type"]], cause, Fix("fix that, or the route", target, namespace=namespace)
                 )
     for reference, gateway in _gateways(view, route):
         gateway_namespace = reference.get("namespace") or namespace
@@ -92,12 +87,7 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
                 yield from (listener.behind("is not served") for listener in invalid)
         elif view.is_missing(GATEWAY, gateway_namespace, reference["name"]):
             cause = f"Gateway {reference['name']} does not exist in namespace {gateway_namespace}"
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="is not served",
-                cause=cause,
-                remedy=Fix("create it, or fix parentRefs", target, namespace=namespace),
-            )
+            yield wrong("is not served", cause, Fix("create it, or fix parentRefs", target, namespace=namespace))
     if not parents:
         cause = "no controller has accepted it"
         yield Explanation(
@@ -122,9 +112,7 @@ def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanati
     if not matching:
         offered = ", ".join(f"{listener['protocol']} on {listener['port']}" for _, listener in listeners) or "none"
         cause = f"its Gateway has no {url.scheme.upper()} listener on port {url.port} (it has {offered})"
-        yield Explanation(
-            grade=Grade.WRONG, state="is not served", cause=cause, remedy="add a listener, or change the URL"
-        )
+        yield wrong("is not served", cause, "add a listener, or change the URL")
 
 
 def _key(gateway: Document) -> str:
@@ -139,11 +127,10 @@ def _missing_address(gateway: Document) -> Iterator[Explanation]:
     for condition in conditions_of(gateway.get("status") or {}):
         if condition["type"] == "Programmed" and condition.get("reason") in ("AddressNotAssigned", "AddressNotUsable"):
             cause = f"Gateway {gateway['metadata']['name']} reports: {condition.get('message', '')}"
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="has no usable address",
-                cause=cause,
-                remedy="check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)",
+            yield wrong(
+                "has no usable address",
+                cause,
+                "check the Gateway's addresses, and the address pool (docs/reference/gateway-api.md)",
             )
 
 
@@ -158,11 +145,10 @@ def _invalid_listeners(gateway: Document, name: str = "") -> Iterator[Explanatio
             entry["message"] for entry in failed if entry.get("message") and entry["type"] != "OverlappingTLSConfig"
         ]
         if messages and name in ("", listener["name"]):
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="has an invalid listener",
-                cause=f"listener {listener['name']} of Gateway {metadata['name']} reports: {messages[0]}",
-                remedy=Fix("fix that, or the listener", f"gateway/{metadata['name']}", namespace=metadata["namespace"]),
+            yield wrong(
+                "has an invalid listener",
+                f"listener {listener['name']} of Gateway {metadata['name']} reports: {messages[0]}",
+                Fix("fix that, or the listener", f"gateway/{metadata['name']}", namespace=metadata["namespace"]),
             )
 
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from control.ingress.acme.settings import ISSUED
 from control.ingress.ingressclass import ADOPTED, CLASS_ANNOTATION, CONTROLLER, served
 from control.ingress.nginx.values import PREFIX
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, foreignsettings, requests, services
-from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
+from control.insight.why.explanation import Explanation, Grade, label, listed, warnings, wrong
 from control.insight.why.fixes import Fix, advise
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from control.registry.kinds.networking import ingress_backends
 from steersman.answers import Finding
 from steersman.types import Service
@@ -22,7 +22,6 @@ from steersman_common import nodebalancer
 from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points
 from steersman_common.inspections import Url
 
-Document = dict[str, Any]
 UNREACHABLE: Final = "is unreachable"
 INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"
 
@@ -74,7 +73,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
         and on_nodes.reason == nodebalancer.PORT_CONFLICT
     ):
         remedy = "give that Service another port, or the type ClusterIP"
-        yield Explanation(grade=Grade.WRONG, state="may be unreachable", cause=on_nodes.message, remedy=remedy)
+        yield wrong("may be unreachable", on_nodes.message, remedy)
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
     addresses = [
@@ -111,20 +110,18 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
         return
     secret = view.get("Secret", namespace, name)
     if view.is_missing("Secret", namespace, name):
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="answers 503",
-            cause=f"Secret {name}, which its annotation auth-secret names, does not exist in namespace {namespace}",
-            remedy=advise(
+        yield wrong(
+            "answers 503",
+            f"Secret {name}, which its annotation auth-secret names, does not exist in namespace {namespace}",
+            advise(
                 "create it", "steer create secret generic {} --from-file auth=HTPASSWD_FILE", name, namespace=namespace
             ),
         )
     elif secret and annotations.get(f"{PREFIX}auth-secret-type") != "auth-map" and "auth" not in secret.get("data", {}):
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="refuses every password",
-            cause=f"Secret {name}, which its annotation auth-secret names, has no key auth",
-            remedy="store the htpasswd file under the key auth",
+        yield wrong(
+            "refuses every password",
+            f"Secret {name}, which its annotation auth-secret names, has no key auth",
+            "store the htpasswd file under the key auth",
         )
 
 
@@ -155,11 +152,10 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
             cause = f"its class {chosen} belongs to the controller {controllers[chosen]}, not to the built-in one"
         else:
             cause = f"its class {chosen} does not exist"
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="may not be served" if chosen in controllers else "is not served",
-            cause=cause,
-            remedy=f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}",
+        yield wrong(
+            "may not be served" if chosen in controllers else "is not served",
+            cause,
+            f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}",
         )
 
 
@@ -175,7 +171,7 @@ def refusal(view: View, document: Document) -> Explanation | None:
     if event is None:
         return None
     remedy = Fix("change the rule that the message names", label(document["kind"], document["metadata"]["name"]))
-    return Explanation(grade=Grade.WRONG, state="is not served", cause=event.message, remedy=remedy)
+    return wrong("is not served", event.message, remedy)
 
 
 def _urls(spec: Document, metadata: Document) -> list[Url]:

@@ -10,9 +10,21 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from control import cron
-from control.insight.why import pods, refusals, workloads
-from control.insight.why.explanation import Explanation, Grade, finding_of, label, listed, several, warnings
-from control.insight.why.fixes import Fix, advise, fix_spec
+from control.insight.why import graph, pods, refusals, timeline, workloads
+from control.insight.why.explanation import (
+    Explanation,
+    Field,
+    Grade,
+    finding_of,
+    label,
+    listed,
+    note,
+    several,
+    symptom,
+    warnings,
+    wrong,
+)
+from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.clock import parse_time, rfc3339
@@ -21,7 +33,6 @@ from steersman.types import CronJob, Job, Pod
 from steersman_common.shell import shell_command
 
 START_DELAY_S: Final = 10  # a run counts as missed only after this delay
-SIDECAR_DELAY_S: Final = 20  # a sidecar that watches the main container needs less time to exit
 
 
 def examine(view: View, job: Job) -> Iterator[Explanation]:
@@ -61,19 +72,15 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
             )
         return
     if job.spec.suspend:
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="is not running",
-            cause="it is suspended",
-            remedy=_resume(job),
-        )
+        yield _suspended(job, "is not running")
         return
     refused = workloads.refusal(view, job, state)
     if refused is not None and (refused.grade is Grade.WRONG or problem is None):
         yield refused
     elif problem is not None:
-        yield problem.behind(state)
-    elif outliving := next(filter(None, (_outliving_container(view, pod) for pod in job_pods)), None):
+        is_retried = problem.pod is not None and problem.pod.finished and any(pod.ready for pod in job_pods)
+        yield replace(problem, state=state, grade=Grade.WAITING if is_retried else problem.grade)
+    elif outliving := next(filter(None, (_outliving_container(pod) for pod in job_pods)), None):
         yield outliving.behind(state)
     else:
         since = view.age(status.start_time or job.metadata.creation_timestamp)
@@ -84,9 +91,10 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         )
 
 
-def _resume(job: Job | CronJob) -> Fix:
+def _suspended(job: Job | CronJob, state: str) -> Explanation:
     command = shell_command("steer patch {} -p {}", label(job.KIND, job.name), '{"spec":{"suspend":false}}')
-    return fix_spec("resume it", job, command, suspend=False)
+    fix = fix_spec("resume it", job, command, suspend=False)
+    return note(state, "it is suspended", fix, Field("spec.suspend", job.KIND, job.name))
 
 
 def _is_partly_done(pod: Pod) -> bool:
@@ -96,16 +104,15 @@ def _is_partly_done(pod: Pod) -> bool:
     return 0 < done < len(states) == done + sum(state.running is not None for state in states)
 
 
-def _outliving_container(view: View, pod: Pod) -> Explanation | None:
+def _outliving_container(pod: Pod) -> Explanation | None:
     """Explain a container, usually a sidecar, that keeps a Job's pod running."""
     if not _is_partly_done(pod):
         return None
     statuses = pod.status.container_statuses
     running = listed(status.name for status in statuses if status.state.running is not None)
-    done = {status.name: status.state.terminated.finished_at for status in statuses if status.state.terminated}
-    waited_s = min(map(view.seconds_since, done.values()))
+    done = [status.name for status in statuses if status.state.terminated]
     return Explanation(
-        grade=Grade.WRONG if waited_s > SIDECAR_DELAY_S else Grade.WAITING,
+        grade=Grade.WAITING,
         state="",
         cause=f"container {running} is still running, although container {listed(done)} has finished",
         remedy=f"if {running} is a sidecar, move it to initContainers with restartPolicy: Always",
@@ -116,24 +123,14 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
     """Explain whether a CronJob creates its Jobs on schedule."""
     spec = cron_job.spec
     if spec.suspend:
-        changed = workloads.change_of(view, cron_job, "spec.suspend")
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="creates no Jobs",
-            cause="it is suspended",
-            remedy=_resume(cron_job),
-            findings=(changed,) if changed is not None else (),
-        )
+        yield _suspended(cron_job, "creates no Jobs")
         return
     zone = ZoneInfo(spec.time_zone) if spec.time_zone and cron.zone_problem(spec.time_zone) is None else dt.UTC
     schedule = cron.parse(spec.schedule)
     next_time = schedule.after(view.now.astimezone(zone))
     if next_time is None:
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="creates no Jobs",
-            cause=f"its schedule {spec.schedule} matches no date",
-            remedy=fix_spec("fix the schedule", cron_job),
+        yield note(
+            "creates no Jobs", f"its schedule {spec.schedule} matches no date", fix_spec("fix the schedule", cron_job)
         )
         return
     next_run = f"next run at {rfc3339(next_time)}"
@@ -170,37 +167,21 @@ def _missed_run(view: View, cron_job: CronJob, schedule: cron.Schedule, zone: dt
 
 def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.datetime) -> Explanation:
     spec = cron_job.spec
-    explanation = Explanation(grade=Grade.WRONG, state="")
     running = [job.name for job in jobs if not job.status.finished]
     if running and spec.concurrency_policy == "Forbid":
         cause = f"Job {listed(running)} is still running, and concurrencyPolicy is Forbid"
-        return replace(
-            explanation,
-            cause=cause,
-            remedy=advise(
-                "wait for that Job, or delete it", "steer delete job {}", running[0], namespace=cron_job.namespace
-            ),
-        )
+        return note("", cause, advise("check that Job", "steer why job/{}", running[0], namespace=cron_job.namespace))
     for event in reversed(view.events(cron_job.uid, cron_job.namespace)):
         if event.reason == "FailedCreate" and (event.last_timestamp or "") >= rfc3339(missed):
-            return refusals.of_controller(view, cron_job.namespace, event.message, "").behind("", finding_of(event))
+            return refusals.explain(view, cron_job.namespace, event.message).behind("", finding_of(event))
     if spec.starting_deadline_seconds is not None:
-        resumed = workloads.change_of(view, cron_job, "spec.suspend")
-        if resumed is not None and parse_time(resumed.time) > missed:
-            return replace(explanation, grade=Grade.PAST, cause="it was suspended at that time", findings=(resumed,))
+        for edit in timeline.edits(view, graph.key(view, "CronJob", cron_job.namespace, cron_job.name)):
+            if edit.write.time > missed and any(change.path == "spec.suspend" for change in edit.differences):
+                return Explanation(grade=Grade.PAST, state="", cause="it was suspended at that time")
         cause = f"no Job was started within startingDeadlineSeconds ({spec.starting_deadline_seconds} s)"
-        return replace(
-            explanation,
-            cause=cause,
-            remedy=fix_spec("remove or raise that deadline", cron_job, startingDeadlineSeconds=None),
-        )
-    ruled_out = Finding(text="ruled out: suspension, a running Job, a starting deadline, and a rejected Job")
-    return replace(
-        explanation,
-        remedy=advise("check the control plane", "steer cluster status"),
-        findings=(ruled_out,),
-        undecided=True,
-    )
+        return wrong("", cause, fix_spec("remove or raise that deadline", cron_job, startingDeadlineSeconds=None))
+    observed = "it is not suspended, has no starting deadline, and no Job is running or was rejected"
+    return symptom("", observed, advise("check the control plane", "steer cluster status"))
 
 
 def _is_owned_by(job: Job, cron_job: CronJob) -> bool:

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from control.controllers.network import endpointslice
-from control.insight.why.explanation import Explanation, Grade, label, listed, several
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several
 from control.insight.why.fixes import Fix, Remedy, advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -23,7 +23,10 @@ MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod
 DNS_PORT: Final = 53
 _BIND_ERROR: Final = re.compile(r"[Aa]ddress (?:already )?in use")
-_BOUND_PORT: Final = re.compile(r"(?:port |', |(?:[ :*\]]|\.\d{1,3}|localhost)[:#])(\d{1,5})\b")  # not a time of day
+# The first alternatives skip a time of day, a line of a source file, a process ID and an IPv6 address.
+_BOUND_PORT: Final = re.compile(
+    r"\d\d:\d\d:\d\d|\.(?:go|py|js|c|cc|rs|java):\d+| \d+#\d+|::1\b|(?:port |', |[:#])(\d{1,5})\b"
+)
 PROTOCOLS: Final = ("TCP", "UDP")  # nodes list the sockets of these protocols only
 
 
@@ -38,6 +41,16 @@ def declared_ports(pod: Pod) -> Iterator[ContainerPort]:
     sidecars = (container for container in pod.spec.init_containers if container.restart_policy == "Always")
     for container in (*sidecars, *pod.spec.containers):
         yield from container.ports
+
+
+def selects(service: Service, pod: Pod) -> bool:
+    selector = service.spec.selector
+    return bool(selector) and service.namespace == pod.namespace and selector.items() <= pod.metadata.labels.items()
+
+
+def addresses(sockets: Sockets) -> str:
+    """The addresses and ports that a program chose, which one of its settings may have."""
+    return " ".join(f"{socket.address} {socket.port}" for socket in sockets.listening).replace("0.0.0.0 ", "")
 
 
 def target_port(pod: Pod, port: ServicePort) -> int:
@@ -83,6 +96,7 @@ def of_port(
     declared = dict.fromkeys(declared for pod in pods for declared in declared_ports(pod))
     names = listed(f"{entry.name}={entry.container_port}".removeprefix("=") for entry in declared)
     state = "is unreachable" if len(service.spec.ports) == 1 else f"is unreachable on port {port.port}"
+    fields = (Field(f"spec.ports[{port.name or port.port}].targetPort", "Service", service.name),)
     backends = [pod for pod in pods if target_port(pod, port)]
     if not backends:
         protocol = f" for {port.protocol}" if any(entry.name == target for entry in declared) else ""
@@ -92,6 +106,8 @@ def of_port(
             state=state,
             cause=cause,
             remedy=_retarget(service, port, {(entry.protocol, entry.container_port) for entry in declared}),
+            pod=pods[0],
+            fields=(*fields, *(Field.of(pods[0], container, "ports") for container in pods[0].spec.containers)),
         )
     asked = backends[:MAX_PODS]
     replies = view.nodes.sockets(asked, partial(_ports_behind, service, port), connect=connect)
@@ -108,6 +124,7 @@ def of_port(
     ]
     if faults:
         pod, problem = faults[0]
+        sockets = next(reply for other, reply in answered if other is pod)
         in_all = len(faults) == len(answered)
         return Explanation(
             grade=Grade.WRONG,
@@ -120,6 +137,10 @@ def of_port(
                 else advise("check its log", "steer logs {}", pod.name, namespace=pod.namespace)
             ),
             findings=(*(Finding(text=f"pod {pod.name} {problem.text}") for pod, problem in faults[1:]), *findings),
+            pod=pod,
+            fields=() if problem.remedy else fields,
+            error=addresses(sockets),
+            is_symptom=not sockets.listening,
             origin=label("pod", pod.name) if problem.remedy or not in_all else "",  # otherwise the Service is at fault
         )
     if answered:
@@ -171,7 +192,7 @@ def of_declared_ports(view: View, pods: Sequence[Pod], state: str) -> Iterator[E
         faults = [fault(reply, port.protocol, port.container_port, pod.status.pod_ip) for port in _checkable(pod)]
         if all(faults) and (problem := faults[0]) is not None:
             remedy = problem.remedy or "check its log and its containerPort, and add a readiness probe"
-            yield Explanation(grade=Grade.WAITING, state=state, cause=f"pod {pod.name} {problem.text}", remedy=remedy)
+            yield note(state, f"pod {pod.name} {problem.text}", remedy)
             return
 
 
@@ -208,7 +229,7 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
         if socket.foreign and pod.spec.host_network:
             return Fault(
                 f"its port {socket.port} is in use on node {pod.spec.node_name} by {socket.program or 'another program'}",
-                "stop that program, choose another port, or remove hostNetwork",
+                "choose another port, or remove hostNetwork",
             )
     return None
 
@@ -216,7 +237,7 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
 def dns_port_conflict(view: View, pod: Pod, container: Container, log: Sequence[str]) -> Fault | None:
     """Find a conflict with the cluster's DNS server. That has only one address, so the log must show a failed bind."""
     is_declared = any(port.container_port == DNS_PORT for port in container.ports)
-    named_ports = [_BOUND_PORT.findall(line) for line in log if _BIND_ERROR.search(line)]
+    named_ports = [set(_BOUND_PORT.findall(line)) - {""} for line in log if _BIND_ERROR.search(line)]
     if not pod.spec.host_network or not any(str(DNS_PORT) in ports if ports else is_declared for ports in named_ports):
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [DNS_PORT], owners=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.controllers.network.loadbalancer import is_managed
-from control.insight.why.explanation import Explanation, Grade, as_clause, listed, warnings
+from control.insight.why.explanation import Explanation, Grade, as_clause, listed, warnings, wrong
 from control.insight.why.fixes import Reason, Remedy, fix_spec
 from control.insight.why.view import View
 from steersman.types import Service
@@ -19,11 +19,10 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
         return
     on_nodes, has_address = nodebalancer.condition_of(service), bool(service.status.load_balancer.ingress)
     if on_nodes is not None and on_nodes.reason != nodebalancer.SERVED:
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="is only partly served" if has_address else "has no external IP",
-            cause=on_nodes.message,
-            remedy="free the port or choose another one" if on_nodes.reason == nodebalancer.PORT_CONFLICT else "",
+        yield wrong(
+            "is only partly served" if has_address else "has no external IP",
+            on_nodes.message,
+            "free the port or choose another one" if on_nodes.reason == nodebalancer.PORT_CONFLICT else "",
         )
     elif not has_address:
         cause, remedy = _no_address(view, service)
@@ -58,9 +57,6 @@ def _no_address(view: View, service: Service) -> Reason:
         cause = f"its requested address {requested} could not be assigned"
         remedy = fix_spec("request another address or none, or extend --load-balancer-addresses", service)
     for event in reversed(view.events(service.uid, service.namespace)):  # only the leader knows the pool
-        summary, _, detail = event.message.partition(": ")
-        if event.reason == "AllocationFailed":
-            return detail or summary, remedy
-        if event.reason == "NoLoadBalancerAddresses":
-            return as_clause(summary), detail
+        if event.reason in ("AllocationFailed", "NoLoadBalancerAddresses"):
+            return as_clause(event.message), remedy
     return cause, remedy

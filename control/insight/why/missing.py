@@ -1,51 +1,54 @@
-"""Explains a node's message about a missing ConfigMap, Secret, claim or key, and suggests a fix."""
+"""Checks that the ConfigMaps, Secrets and keys that a pod needs exist, and corrects typos in their names."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from dataclasses import replace
 from difflib import get_close_matches
-from typing import Final
 
-from control.insight.why import spelling
-from control.insight.why.explanation import Explanation, Grade, label, listed
-from control.insight.why.fixes import Fix, Reason
+from control.insight.why import graph, spelling
+from control.insight.why.configuration import entries
+from control.insight.why.errors import words
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
+from control.insight.why.fixes import Fix
 from control.insight.why.view import View
 from steersman.types import Pod
 from steersman_common.savedobjects import mappings
 
-_NOT_FOUND: Final = re.compile(r'(configmaps?|secrets?|persistentvolumeclaims?) "([^"]+)" not found', re.IGNORECASE)
-_NO_KEY: Final = re.compile(r"couldn't find key (\S+) in (\w+) ([^/\s]+)/(\S+)")
-_NO_CONFIG_KEY: Final = re.compile(r"(configmap|secret) references non-existent config key: (\S+)", re.IGNORECASE)
-_KINDS: Final = {"configmap": "ConfigMap", "secret": "Secret", "persistentvolumeclaim": "PersistentVolumeClaim"}
 
-
-def missing(view: View, pod: Pod, message: str, workload: str) -> Reason:
-    """Return the cause and the remedy for a missing object or key. Both are empty for other messages."""
-    if match := _NOT_FOUND.search(message):
-        kind, name = _KINDS[match[1].lower().removesuffix("s")], match[2]
-        cause = f"{kind} {name} does not exist in namespace {pod.namespace}"
-        other_namespaces = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
-        similar_names = get_close_matches(name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1)
-        if other_namespaces:
-            return (
-                f"{cause}, only in {listed(other_namespaces)}",
-                "create it in the pod's namespace: pods cannot use objects from other namespaces",
-            )
-        if similar_names:
-            cause += f" (did you mean {similar_names[0]}?)"
-        typo = _respelled(view, pod, workload, kind, name, similar_names)
-        return cause, typo or Fix("create it, or change the name", workload)
-    if match := _NO_KEY.search(message):
-        key, kind, namespace, name = match.groups()
-        keys = sorted((view.get(_KINDS[kind.lower()], namespace, name) or {}).get("data") or ())
-        cause = f"{kind} {name} has no key {key}" + (f" (its keys: {listed(keys, 5)})" if keys else "")
-        typo = _respelled(view, pod, workload, kind, name, keys, key)
-        return cause, typo or Fix("add the key, or change the key name", workload)
-    if match := _NO_CONFIG_KEY.search(message):
-        cause = f"a {_KINDS[match[1].lower()]} that it mounts has no key {match[2]}"
-        return cause, Fix("add the key, or change the items of the volume", workload)
-    return "", ""
+def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | None:
+    """Explain the first required object or key that does not exist, or else that a node's error is out of date."""
+    own, repaired = graph.key(view, "Pod", pod.namespace, pod.name), None
+    created = next((write.kv.create_revision for write in view.writes(*own)), 0)
+    for target, path, source in graph.uses(view, own):
+        kind, name, field = target.resource.kind, target.name, path.removeprefix("spec.")
+        if kind not in ("ConfigMap", "Secret") or source.get("optional") or field.startswith("imagePullSecrets"):
+            continue
+        if view.is_missing(kind, pod.namespace, name):
+            cause = f"{target} does not exist in namespace {pod.namespace}"
+            others = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
+            similar = get_close_matches(name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1)
+            if view.writes(*target):  # it existed, so its name is right
+                similar = others = []
+            cause += f" (did you mean {similar[0]}?)" if similar else f", only in {listed(others)}" if others else ""
+            fix = _respelled(view, pod, workload, kind, name, similar) or Fix("create it, or change the name", workload)
+            return replace(wrong("cannot start", cause, fix, Field(field)), origin=label(kind, name))
+        document = view.get(kind, pod.namespace, name)
+        for key in (item["key"] for item in source.get("items") or [source] if "key" in item):
+            if document is not None and key not in (keys := sorted(entries(document))):
+                typo = _respelled(view, pod, workload, kind, name, keys, key)
+                cause = f"{target} has no key {key} (its keys: {listed(keys, 5)})"
+                fix = typo or Fix("add the key, or change the key name", workload)
+                return wrong("cannot start", cause, fix, Field(field.rpartition(".")[0]))
+        if (
+            document is not None
+            and {name, kind.lower()} <= words(error.lower())
+            and int(document["metadata"]["resourceVersion"]) > created
+        ):
+            cause = f"the last attempt failed ({error}), but {target} is complete now"
+            repaired = Explanation(grade=Grade.WAITING, state="", cause=cause, remedy="the node will retry")
+    return repaired
 
 
 def _respelled(
@@ -77,21 +80,3 @@ def _respelled(
                 patch.setdefault(group, []).append({"name": container["name"], **fields})
     patch = {group: items for group, items in patch.items() if items}
     return Fix(f"change {key or name} to {matches[0]}", workload, patch, pod)
-
-
-def created_since(view: View, pod: Pod, message: str) -> Explanation | None:
-    """The explanation for a message about a missing object that exists by now."""
-    match = _NOT_FOUND.search(message)
-    if match is None:
-        return None
-    kind, name = _KINDS[match[1].lower().removesuffix("s")], match[2]
-    if view.get(kind, pod.namespace, name) is None:
-        return None
-    cause = f"{kind} {name} was missing at the last attempt, but exists now"
-    return Explanation(grade=Grade.WAITING, state="has not started yet", cause=cause, remedy="the node will retry")
-
-
-def origin_in(message: str) -> str:
-    """The missing object that a message names, such as "secret/db", or ""."""
-    match = _NOT_FOUND.search(message)
-    return label(match[1].lower().removesuffix("s"), match[2]) if match else ""

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from control.insight.why import kernel, podnetwork
-from control.insight.why.explanation import Explanation, Grade, label, listed, several, warnings
+from control.insight.why import kernel, podnetwork, timeline
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, warnings, wrong
 from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.view import View
-from control.insight.why.workloads import change_of
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
@@ -48,24 +47,25 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     for kind, resource in PRESSURES.items():
         condition = node.condition(kind)
         if condition is not None and condition.status == "True":
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="accepts no new pods",
-                cause=f"it is low on {resource}: {condition.message}",
-                remedy=f"free {resource} on the host, or move pods to other nodes",
+            yield wrong(
+                "accepts no new pods",
+                f"it is low on {resource}: {condition.message}",
+                f"free {resource} on the host, or move pods to other nodes",
             )
     if node.spec.unschedulable:
-        changed = change_of(view, node, "spec.unschedulable")
         blocked = [blocker for pod in pods if (blocker := _blocking_budget(view, pod)) is not None]
         yield Explanation(
-            grade=Grade.WRONG if blocked else Grade.PAST,
+            grade=Grade.NOTE,
             state=f"is cordoned, but still runs {several(len(pods), 'pod')}" if blocked else "accepts no new pods",
             cause=blocked[0].text if blocked else "it is cordoned",
             remedy="make the budget's other pods healthy, or add a replica" if blocked else _after_drain(view, node),
-            findings=(*([changed] if changed is not None else []), *blocked[1:3]),
+            findings=tuple(blocked[1:3]),
+            fields=(Field("spec.unschedulable", "Node", node.name),),
         )
     taints = [f"{taint.key}:{taint.effect}" for taint in node.spec.taints]
     findings = [Finding(text=f"taints: {listed(taints)}")] if taints else []
+    if boot := timeline.last_reboot(view, node.name):
+        findings.append(Finding(text=f"it rebooted {view.age(boot)} ago"))
     if ready is not None and ready.status == "True":
         since = view.age(ready.last_transition_time)
         state = f"{f'has been ready for {since}' if since else 'is ready'} and runs {several(len(pods), 'pod')}"
@@ -102,7 +102,7 @@ def _overlap(view: View, budget: PodDisruptionBudget) -> Explanation | None:
         for other in others:
             if from_label_selector(other.spec.selector).matches(pod.metadata.labels):
                 return Explanation(
-                    grade=Grade.WRONG,
+                    grade=Grade.NOTE,
                     state=f"blocks every eviction of pod {pod.name}",
                     cause=f"PodDisruptionBudget {other.name} selects that pod too, and a pod may have only one",
                     remedy=Fix("change one of the selectors", f"pdb/{budget.name}"),
@@ -134,11 +134,8 @@ def examine_budget(view: View, budget: PodDisruptionBudget) -> Iterator[Explanat
     if value is None:
         field, value = "maxUnavailable", budget.spec.max_unavailable
     healthy = status.current_healthy >= status.expected_pods
-    yield Explanation(
-        grade=Grade.WRONG,
-        state="allows no evictions, which blocks node drains,",
-        cause=f"{numbers} ({field} is {value})",
-        remedy=Fix(f"add replicas, or change {field}", f"pdb/{budget.name}")
-        if healthy
-        else "fix the unhealthy pods first",
+    yield note(
+        "allows no evictions, which blocks node drains,",
+        f"{numbers} ({field} is {value})",
+        Fix(f"add replicas, or change {field}", f"pdb/{budget.name}") if healthy else "fix the unhealthy pods first",
     )

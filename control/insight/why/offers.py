@@ -11,35 +11,23 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from control.insight.why import configuration
+from control.insight.why import configuration, graph
 from control.insight.why.explanation import Explanation, Grade, with_pronoun
 from control.insight.why.fixes import Advice, Fix, Remedy
 from control.insight.why.pods import workload_of
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from control.registry import Resource, strategic
 from steersman.answers import Answer, Patch
 from steersman.types import Pod
 from steersman.types.core import ObjectReference
 from steersman_common import savedobjects, valuetraps
 from steersman_common.changes import ABSENT, changes
+from steersman_common.managers import Manager, manager_of
 from steersman_common.references import pod_references
 from steersman_common.shell import shell_command, shell_join
 
-Document = dict[str, Any]
-
-SEVERITIES: Final = {Grade.WRONG: "critical", Grade.DEGRADED: "warning", Grade.WAITING: "info"}
+SEVERITIES: Final = {Grade.WRONG: "critical", Grade.DEGRADED: "warning", Grade.WAITING: "info", Grade.NOTE: "info"}
 STATES: Final = {Grade.WRONG: "wrong", Grade.DEGRADED: "wrong", Grade.WAITING: "waiting"}
-# Tools that manage objects, by the label or annotation that they set. A value is the tool's name, and where the user
-# must make changes. A tool comes before the tools that it runs.
-MANAGERS: Final = {
-    "argocd.argoproj.io/tracking-id": ("Argo CD application", "its Git repository"),
-    "kustomize.toolkit.fluxcd.io/name": ("Flux Kustomization", "its Git repository"),
-    "helm.toolkit.fluxcd.io/name": ("Flux HelmRelease", "its values"),
-    "meta.helm.sh/release-name": ("Helm release", "its values or chart, and upgrade it"),
-    "compose.steersman.io/project": ("Compose project", "its Compose file, and run `steer compose up`"),
-}
-POD_SPEC_PATHS: Final = {"Pod": ("spec",), "CronJob": ("spec", "jobTemplate", "spec", "template", "spec")}
-TEMPLATE_PATH: Final = ("spec", "template", "spec")
 READ_ONLY_COMMANDS: Final = ("steer why ", "steer describe ", "steer logs ")
 IMMUTABLE_PODS: Final = ("pod", "job")  # most changes to their pod spec need a new object
 
@@ -60,18 +48,22 @@ def answer_of(
     offer = _offer(view, explanation.remedy, reference.namespace, question)
     problem, cause = f"{subject} {explanation.state}", with_pronoun(subject, explanation.cause)
     remedy = f"{offer.fix}: {offer.command}" if offer.command else offer.fix
-    sentence = problem + (f" because {cause}" if cause else "") + (f"; {remedy}" if remedy else "")
+    unknown = f"not known. Evidence: {explanation.cause}" if explanation.is_symptom else ""
+    sentence = (
+        f"{problem.rstrip(',')}. The cause is {unknown}" if unknown else f"{problem}{cause and ' because '}{cause}"
+    )
+    sentence += f"; {remedy}" if remedy else ""
     is_unknown = explanation.undecided and explanation.grade is not Grade.WRONG
     return Answer(
         object=reference,
         state="unknown" if is_unknown else STATES.get(explanation.grade, "fine"),
         answer=sentence if sentence.endswith("?") else f"{sentence}.",
         problem=problem.rstrip(","),
-        cause=explanation.cause,
+        cause=unknown or explanation.cause,
         remedy=remedy,
         severity=SEVERITIES.get(explanation.grade, ""),
         log=explanation.log,
-        undecided=explanation.undecided,
+        undecided=explanation.undecided or explanation.is_symptom,
         **offer._asdict(),
     )
 
@@ -94,8 +86,10 @@ def _offer(view: View, remedy: Remedy, namespace: str, question: Sequence[str]) 
     document = view.get(f"{resource.api_version}/{resource.kind}", target_namespace, name) if resource else None
     patch = None
     if resource is not None and document is not None:
-        if not remedy.operational and (manager := _manager(resource, document, remedy)):
-            return Offer(f"{remedy.text}. {manager[0]} manages this, so change {manager[1]}", managed_by=manager[0])
+        is_operator = resource.is_custom and remedy.pod is not None  # the fix is for a pod that it defines
+        manager = manager_of(document) or (Manager(f"{resource.kind} {name}") if is_operator else None)
+        if manager and not remedy.operational:
+            return Offer(f"{remedy.text}. {manager.warning}", managed_by=manager.name)
         patch = _patch(view, resource, document, remedy) if question and view.is_present else None
     if remedy.command:
         return Offer(remedy.text, f"{remedy.command} {shell_join(_flag(target_namespace))}".rstrip(), patch)
@@ -108,20 +102,6 @@ def _offer(view: View, remedy: Remedy, namespace: str, question: Sequence[str]) 
 
 def _flag(namespace: str) -> list[str]:
     return ["-n", namespace] if namespace else []
-
-
-def _manager(resource: Resource, document: Document, fix: Fix) -> tuple[str, str] | None:
-    """Return the controller or tool that manages an object, and where the user must make changes."""
-    metadata = document["metadata"]
-    if owner := savedobjects.controller_of(document):
-        return f"{owner['kind']} {owner['name']}", "that object"
-    marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
-    for key, (title, source) in MANAGERS.items():
-        if key in marks:
-            return f"{title} {marks[key].partition(':')[0]}", source
-    if resource.is_custom and fix.pod is not None:
-        return f"{resource.kind} {metadata['name']}", "that object"
-    return None
 
 
 def _patch(view: View, resource: Resource, document: Document, fix: Fix) -> Patch | None:
@@ -137,7 +117,7 @@ def _patch(view: View, resource: Resource, document: Document, fix: Fix) -> Patc
     if not (body := fix.patch):
         return None
     if fix.pod is not None:
-        path, spec = POD_SPEC_PATHS.get(resource.kind, TEMPLATE_PATH), document
+        path, spec = graph.pod_spec_path(resource.kind).split("."), document
         for step in path:
             spec = spec.get(step) or {}
         if not _matches_pod(view, spec, fix):

@@ -10,22 +10,23 @@ rules' questions. The questions are then asked concurrently, and their objects a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from control.ingress.gateway.definitions import GROUP
 from control.insight import why
+from control.insight.why import graph
 from control.insight.why.explanation import Explanation, Grade, label, several
 from control.insight.why.inspector import Questions
 from control.insight.why.offers import SEVERITIES, answer_of
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from control.registry import Resource
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
 from steersman.types import Namespace
 from steersman.types.core import ObjectReference
 
-Document = dict[str, Any]
 # The kinds to examine. Kinds that usually cause problems come before the kinds that they affect.
 KINDS: Final = (
     *("Node", "Namespace", "PersistentVolumeClaim"),
@@ -76,8 +77,12 @@ def answer(
     objects = list(_objects(view, namespace))
     symptoms, unasked = _examine(view, objects, out_of_time)
     examined, skipped = len(symptoms), len(objects) - len(symptoms)
+    notes = []
     for symptom in filter(None, symptoms):
-        groups.setdefault(symptom.origin, []).append(symptom)
+        if symptom.explanation.grade is Grade.NOTE:
+            notes.append(symptom.answer(view))
+        else:
+            groups.setdefault(symptom.origin, []).append(symptom)
     ordered = sorted(groups.values(), key=lambda group: (_grade(group), -len(group)))
     problems = (*other_problems, *(_problem(view, group) for group in ordered))
     findings = tuple(_finding(problem, problem.answer) for problem in problems)
@@ -98,6 +103,7 @@ def answer(
         answer=f"{sentence}.",
         findings=findings,
         problems=problems,
+        notes=tuple(notes),
         looked_at=tuple(view.looked_at),
         hidden=tuple(view.hidden),
         revision=view.revision,
@@ -130,19 +136,19 @@ def _examine(
 
 
 def _symptom(view: View, resource: Resource, document: Document) -> Symptom | None:
-    first = next((entry for entry in why.explanations(view, resource, document) if not entry.often_intended), None)
-    if first is None or first.grade >= Grade.PAST:
+    key = graph.Key(resource, document["metadata"].get("namespace", ""), document["metadata"]["name"])
+    first = why.explanations(view, key, document)[0]
+    if first.grade >= Grade.PAST:
         return None
-    metadata = document["metadata"]
-    return Symptom(resource.api_version, resource.kind, metadata.get("namespace", ""), metadata["name"], first)
+    return Symptom(resource.api_version, resource.kind, key.namespace, key.name, why.investigated(view, key, first))
 
 
 def _objects(view: View, namespace: str) -> Iterator[tuple[Resource, Document]]:
     """The objects to explain. An object that one of the others controls is explained through that owner."""
     terminating = {entry.name for entry in view.list(Namespace) if entry.deleting}
-    for kind in KINDS:
+    for kind in (*KINDS, *(kind for kind in graph.custom_kinds(view) if not kind.startswith(f"{GROUP}/"))):
         resource = view.resource(kind)
-        if resource is None:
+        if resource is None or (namespace and resource.is_custom and not resource.namespaced):
             continue
         for document in view.list(kind, namespace if resource.namespaced else ""):
             metadata = document["metadata"]
@@ -168,13 +174,9 @@ def _finding(problem: Answer, text: str) -> Finding:
 
 def _problem(view: View, group: Sequence[Symptom]) -> Answer:
     """Merge the symptoms of one origin into an answer: the root cause, with the other symptoms as its findings."""
-    root = next((symptom for symptom in group if symptom.place == symptom.origin), group[0])
-
-    # A Service and its workload begin the same cause with different words.
-    shared_cause = root.explanation.cause.rpartition(", and pod ")[2].removeprefix("its ")
-    consequences = []
-    for symptom in (symptom for symptom in group if symptom is not root):
-        effect = symptom.answer(view)
-        is_explained = effect.cause.endswith(shared_cause) or symptom.origin[1].startswith(SHARED_ORIGINS)
-        consequences.append(_finding(effect, effect.problem if is_explained else effect.answer))
+    root = min(
+        group, key=lambda entry: (entry.explanation.grade, entry.explanation.is_symptom, entry.place != entry.origin)
+    )
+    effects = [symptom.answer(view) for symptom in group if symptom is not root]
+    consequences = (_finding(effect, effect.problem) for effect in effects)
     return replace(root.answer(view), findings=tuple(consequences), severity=SEVERITIES[_grade(group)])

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from control.insight.why.explanation import label, listed
 from control.insight.why.fixes import Advice, Reason, Remedy, advise
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
+from steersman.types import Pod
 from steersman_common.shell import shell_join
 
-Document = dict[str, Any]
 DENIAL: Final = re.compile(
     r'User "(?P<user>[^"]+)" cannot (?P<verb>\w+) resource "(?P<resource>[\w./*-]+)" in API group "(?P<group>[\w.*-]*)"'
     r'(?: in the namespace "(?P<namespace>[\w-]+)"| at the cluster scope)'
@@ -52,7 +52,19 @@ def reason(view: View, denial: re.Match[str]) -> Reason:
     return cause, Advice("an administrator can grant this right", command, namespace)
 
 
-def is_modest(view: View, denial: re.Match[str]) -> bool:
+def logged_denial(view: View, pod: Pod, line: str) -> Reason | None:
+    """Explain a denial in a log. A pod can log anything, so it gets no command that grants more than its team has."""
+    denial = DENIAL.search(line.replace('\\"', '"'))  # structured logs escape the quotes
+    if denial is None:
+        return None
+    cause, remedy = reason(view, denial)
+    is_own = denial["user"].startswith(f"system:serviceaccount:{pod.namespace}:")
+    if isinstance(remedy, Advice) and not (is_own and remedy.namespace == pod.namespace and _is_modest(view, denial)):
+        return cause, f"if the pod should have this access, {remedy.text}"
+    return cause, remedy
+
+
+def _is_modest(view: View, denial: re.Match[str]) -> bool:
     """Whether granting a denied request gives no more than the role edit, or the right to read one resource."""
     if role := _role(view, denial["verb"], denial["group"], denial["resource"]):
         return role != "admin"

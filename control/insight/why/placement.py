@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from statistics import mode
 from typing import Final
 
 import msgspec
 import numpy as np
 
 from control.insight.why import claims, devices, spelling
-from control.insight.why.explanation import Explanation, Grade, listed, several
+from control.insight.why.explanation import Explanation, Field, Grade, listed, several, wrong
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
 from control.insight.why.view import View
@@ -22,6 +23,7 @@ from control.scheduler.decide import FilterCache, Profile, RefusalCount, explain
 from control.scheduler.explain import explain
 from control.scheduler.filters.inter_pod_affinity import AFFINITY
 from control.scheduler.filters.node_ports import clash
+from control.scheduler.filters.taint_toleration import untolerated
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.scheduler.volumes import VolumeLookup
@@ -52,6 +54,14 @@ SCORES: Final = {
     "NodeResourcesFit": "it had the most free CPU and memory",
     "NodeResourcesBalancedAllocation": "its CPU and memory requests were the most balanced",
 }
+# The fields of a pod that each filter reads.
+FIELDS: Final = {
+    "NodeAffinity": ("nodeSelector", "affinity.nodeAffinity"),
+    "InterPodAffinity": ("affinity.podAffinity", "affinity.podAntiAffinity"),
+    "PodTopologySpread": ("topologySpreadConstraints",),
+    "NodeResourcesFit": ("containers[{}].resources.requests",),
+    "NodePorts": ("containers[{}].ports",),
+}
 
 
 # --- pending pods ---
@@ -65,18 +75,17 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
             state=STATE,
             cause=f"it has the scheduling gate {listed(gates)}",
             remedy="the controller or user that added the gate must remove it",
+            fields=(Field("schedulingGates"),),
         )
     if pod.spec.scheduler_name != PROFILE.name:
-        return Explanation(
-            grade=Grade.WRONG,
-            state=STATE,
-            cause=f"it is assigned to the scheduler {pod.spec.scheduler_name}, not to the built-in one",
-            remedy=Fix("start that scheduler, or remove schedulerName", workload),
+        return wrong(
+            STATE,
+            f"it is assigned to the scheduler {pod.spec.scheduler_name}, not to the built-in one",
+            Fix("start that scheduler, or remove schedulerName", workload),
         )
     scheduled = pod.condition("PodScheduled")
     nodes = node_table(view)
-    hidden = {"nodes", "pods"} & view.hidden.keys()
-    if hidden:  # the decision cannot be recomputed, so quote the scheduler's message
+    if not (view.may_list(Node, "") and view.may_list(Pod, "")):  # the decision cannot be recomputed
         message = scheduled.message if scheduled is not None else ""
         cause = f"the scheduler reports: {message.rstrip('.')}" if message else ""
         return Explanation(
@@ -103,19 +112,17 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
         )
         return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy="wait a few seconds")
     if not decision.nodes:
-        return Explanation(
-            grade=Grade.WRONG,
-            state=STATE,
-            cause="the cluster has no nodes",
-            remedy=advise("add a node", "steer token create"),
-        )
+        return wrong(STATE, "the cluster has no nodes", advise("add a node", "steer token create"))
     refused, eligible = _decisive_refusal(nodes, info, decision.refused)
     findings = (Finding(text=explain(decision)),)
     names = [claim.name for claim in info.claims] if refused.plugin == "VolumeBinding" else []
     if (unbound := claims.of_pod(view, pod.namespace, names)) and unbound.cause:
         return replace(unbound.behind(STATE, *findings), grade=Grade.WRONG)
     cause, remedy = _explain_refusal(view, nodes, info, refused, eligible, workload)
-    return Explanation(grade=Grade.WRONG, state=STATE, cause=cause, remedy=remedy, findings=findings)
+    paths = (
+        path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in pod.spec.containers
+    )
+    return wrong("", cause, remedy, *map(Field, paths)).behind(STATE, *findings)
 
 
 def _decisive_refusal(nodes: NodeTable, pod: PodInfo, refused: Sequence[RefusalCount]) -> tuple[RefusalCount, Mask]:
@@ -146,18 +153,16 @@ def _explain_refusal(
     noun = "node" if eligible.sum() == nodes.count else "eligible node"
     match refused.plugin:
         case "NodeResourcesFit":
-            return _insufficient_resources(view, nodes, pod, refused, eligible, noun, workload)
+            return _insufficient_resources(view, nodes, pod, eligible, noun, workload)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & eligible)
             if tied := claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims]):
                 return tied
             return f"node {listed(names)} is cordoned", advise("uncordon it", "steer uncordon {}", names[0])
         case "TaintToleration":
-            return _untolerated_taint(view, set(nodes.named(eligible)), refused)
+            return _untolerated_taint(view, set(nodes.named(eligible)), pod)
         case "NodeAffinity":
             return _unmatched_labels(view, nodes, pod, workload)
-        case "NodeName":
-            return f"its nodeName is {pod.node_name}, and that node does not exist", Fix("fix nodeName", workload)
         case "NodePorts":
             return _port_conflict(nodes, pod, noun)
         case "VolumeBinding":
@@ -181,8 +186,7 @@ def _explain_refusal(
                     f"its pod affinity requires a pod with {partners} nearby, and no {noun} has one",
                     Fix("start that pod, or fix the rule", workload),
                 )
-            rule = "anti-affinity" if "anti-affinity" in refused.reason else "affinity"
-            rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
+            rule = "topology spread" if refused.plugin == "PodTopologySpread" else "anti-affinity"
             return (
                 f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
                 Fix("run fewer replicas, add nodes, or make the rule preferred instead of required", workload),
@@ -191,10 +195,10 @@ def _explain_refusal(
 
 
 def _insufficient_resources(
-    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, workload: str
+    view: View, nodes: NodeTable, pod: PodInfo, eligible: Mask, noun: str, workload: str
 ) -> Reason:
-    resource = refused.reason.removeprefix("Insufficient ")
-    if refused.reason == "Too many pods":
+    resource = max(pod.requests, key=lambda name: int((eligible & (nodes.free(name) < pod.requests[name])).sum()))
+    if resource == "pods":
         return f"every {noun} has reached its pod limit", "delete some pods, or add a node"
     requested = pod.requests[resource]
     row = nodes.resources[resource]
@@ -207,12 +211,9 @@ def _insufficient_resources(
         and (shortage := devices.not_offered(view, resource, nodes.named(eligible)))
     ):
         return f"it requests {text} {resource}, and {shortage[0]}", shortage[1]
-    if not largest and "/" in resource:
-        return f"it requests {text} {resource}, and no {noun} provides that resource", (
-            Fix(f"install the device plug-in for {resource}, or fix the requests", workload)
-        )
     if not largest:
-        return f"it requests {text} {resource}, and no {noun} provides that resource", Fix("fix the requests", workload)
+        remedy = Fix(f"install the device plug-in for {resource}, or fix the requests", workload)
+        return f"it requests {text} {resource}, and no {noun} provides that resource", remedy
     if requested > largest:
         largest_text = quantity.render(resource, largest)
         return f"it requests {text} {resource}, and the largest {noun} has {largest_text}", (
@@ -224,13 +225,10 @@ def _insufficient_resources(
     )
 
 
-def _untolerated_taint(view: View, eligible: set[str], refused: RefusalCount) -> Reason:
-    key = refused.reason.partition("{")[2].partition(":")[0]
-    names = [
-        node.name
-        for node in view.list(Node)
-        if node.name in eligible and any(taint.key == key for taint in node.spec.taints)
-    ]
+def _untolerated_taint(view: View, eligible: set[str], pod: PodInfo) -> Reason:
+    taints = {node.name: untolerated(pod, node.spec.taints) for node in view.list(Node) if node.name in eligible}
+    key = mode(taint.key for taint in taints.values() if taint)
+    names = [name for name, taint in taints.items() if taint and taint.key == key]
     if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):
         return f"node {listed(names)} is not ready", advise("check the node", "steer why node/{}", names[0])
     cause = f"node {listed(names)} has the taint {key}, which the pod does not tolerate"

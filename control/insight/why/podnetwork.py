@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from control.insight.why.explanation import Explanation, Grade, label, listed
+from control.insight.why.explanation import Explanation, Grade, label, listed, wrong
 from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -60,14 +60,11 @@ def between(view: View, client: Pod, server: Pod, attempt: str, doubt: str) -> E
     source, destination = client.spec.node_name, server.spec.node_name
     if doubt:
         cause = f"{attempt}: a NetworkPolicy or the network drops it, and {doubt}"
-        return Explanation(
-            grade=Grade.WRONG, state="", cause=cause, remedy="ask an administrator to run the same check"
-        )
+        return wrong("", cause, "ask an administrator to run the same check")
     path = f"within node {source}" if source == destination else f"between the nodes {source} and {destination}"
     ports = "" if source == destination else "allow UDP 8472 between the nodes (8473 and 8474 with encryption), and "
-    return Explanation(
-        grade=Grade.WRONG,
-        state="",
-        cause=f"packets are lost {path}: {attempt}, although no NetworkPolicy blocks it",
-        remedy=advise(f"{ports}check the firewalls", "steer doctor"),
+    return wrong(
+        "",
+        f"packets are lost {path}: {attempt}, although no NetworkPolicy blocks it",
+        advise(f"{ports}check the firewalls", "steer doctor"),
     )

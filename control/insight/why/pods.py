@@ -7,10 +7,21 @@ from dataclasses import replace
 from typing import Any, Final
 
 from control import views
-from control.insight.why import capacity, claims, configuration, containers, lookups, placement, podnetwork, rejections
-from control.insight.why.explanation import Explanation, Grade, by_severity, finding_of, label, several, warnings
+from control.insight.why import capacity, claims, configuration, containers, missing, placement, podnetwork, rejections
+from control.insight.why.explanation import (
+    Explanation,
+    Field,
+    Grade,
+    as_clause,
+    by_severity,
+    finding_of,
+    label,
+    several,
+    symptom,
+    warnings,
+    wrong,
+)
 from control.insight.why.fixes import Fix, advise, fix_container, in_namespace
-from control.insight.why.missing import created_since, missing, origin_in
 from control.insight.why.view import View
 from steersman import quantity
 from steersman.answers import Finding
@@ -28,7 +39,6 @@ SELECTING_KINDS: Final = (
     "apps/v1/ReplicaSet",
     "batch/v1/Job",
 )
-DEADLOCK_S: Final = 30  # a younger pod that cannot resolve its own name may still become ready
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
@@ -72,12 +82,20 @@ def running(view: View, document: dict[str, Any]) -> list[Pod]:
     return [pod for pod in candidates if _node_unreachable(view, pod) is None][:MAX_EXAMINED_PODS]
 
 
+def works(view: View, pod: Pod) -> bool:
+    """Whether a pod is ready, and not merely between two crashes."""
+    return pod.ready and all(problem.grade > Grade.WAITING for problem in containers.examine(view, pod, ""))
+
+
 def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     """Explain the state of a pod."""
     workload = workload_of(view, pod)
     for explanation in _examine(view, pod, workload):
         yield replace(
-            explanation, origin=explanation.origin or workload, remedy=in_namespace(explanation.remedy, pod.namespace)
+            explanation,
+            pod=pod,
+            origin=explanation.origin or workload,
+            remedy=in_namespace(explanation.remedy, pod.namespace),
         )
 
 
@@ -103,12 +121,8 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     if millibytes := _millibytes(pod, workload):
         yield millibytes
     container_problems = list(containers.examine(view, pod, workload))
-    symptom = next((problem for problem in container_problems if problem.is_symptom), None)
-    if symptom is not None and not pod.ready and (deadlock := lookups.own_name(view, pod, workload)):
-        grade = Grade.WRONG if view.seconds_since(pod.status.start_time) > DEADLOCK_S else symptom.grade
-        yield replace(symptom, grade=grade, cause=deadlock[0], remedy=deadlock[1], undecided=False, logged=())
     yield from container_problems
-    if not pod.ready and not any(problem.grade < Grade.PAST for problem in container_problems):
+    if not pod.ready and not any(problem.grade <= Grade.NOTE for problem in container_problems):
         yield _not_ready(view, pod, workload)
     yield from configuration.outdated(view, pod, workload)
     yield from podnetwork.of_pods(view, [pod], "has no working network")
@@ -127,7 +141,7 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
     if not name or not view.is_missing(Node, "", name):
         return None
     cause = f"its nodeName is {name}, and that node does not exist"
-    return Explanation(grade=Grade.WRONG, state="cannot start", cause=cause, remedy=Fix("change nodeName", workload))
+    return wrong("cannot start", cause, Fix("change nodeName", workload))
 
 
 def _millibytes(pod: Pod, workload: str) -> Explanation | None:
@@ -137,7 +151,7 @@ def _millibytes(pod: Pod, workload: str) -> Explanation | None:
         if limit.endswith("m") and quantity.parse(limit) < MIN_MEMORY_BYTES:
             meant = f"{limit[:-1]}Mi"
             return Explanation(
-                grade=Grade.DEGRADED if pod.ready else Grade.WRONG,
+                grade=Grade.NOTE if pod.ready else Grade.WRONG,
                 state="has no effective memory limit" if pod.ready else "cannot start",
                 cause=f"the memory limit of container {container.name} is {limit}, and m means thousandths of a byte",
                 remedy=fix_container(
@@ -172,7 +186,7 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         grade=Grade.WRONG,
         state="is marked as not ready",
         cause=f"its node {name} has sent no heartbeat{since}",
-        remedy=advise("restore the node, or delete it", "steer delete node {}", name),
+        remedy=advise("restore the node", "steer why node/{}", name),
         findings=(Finding(text=ready.message),),
     )
 
@@ -183,17 +197,14 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     if failed is not None and not is_running:
-        if fixed := created_since(view, pod, failed.message):
-            return fixed
-        cause, remedy = missing(view, pod, failed.message, workload)
-        return Explanation(
-            grade=Grade.WRONG,
-            state="cannot start",
-            cause=cause or f"a volume can't be mounted: {failed.message}",
-            remedy=remedy or Fix("fix that error, or change the volume", workload),
-            findings=(finding_of(failed),),
-            origin=origin_in(failed.message),
+        cause, fix = (
+            f"the last attempt to mount a volume failed: {failed.message}",
+            "fix that error, and the node will retry",
         )
+        absent = missing.of_pod(view, pod, workload, failed.message) or replace(
+            wrong("", cause, fix), error=failed.message
+        )
+        return absent.behind("cannot start", finding_of(failed))
     if problem := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
         return problem.behind("cannot start")
     sandbox = next((event for event in reversed(events) if event.reason == "FailedCreatePodSandBox"), None)
@@ -201,9 +212,10 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
         return Explanation(
             grade=Grade.WRONG,
             state="cannot start",
-            cause=f"its node can't create the pod sandbox: {sandbox.message.partition(': ')[2] or sandbox.message}",
+            cause=f"its node can't create the pod sandbox: {sandbox.message}",
             remedy=advise("fix that, or check the node", "steer why node/{}", pod.spec.node_name),
             findings=(finding_of(sandbox),),
+            error=sandbox.message,
         )
     if not is_running and (rejection := rejections.delayed(pod, events, workload)):
         return rejection
@@ -216,23 +228,17 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
             cause=f"its readiness gate {', '.join(gates)} is not True",
             remedy="check that the controller that sets this condition is running",
             findings=(Finding(text=condition.message),),
+            fields=(Field("readinessGates"),),
         )
     last_event = events[-1] if events else None
     age = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
     activity = f"the containers of pod {pod.name} " + ("are starting" if not is_running else "have just started")
     if last_event is not None and last_event.reason == "Pulling":
-        activity = f"the image of pod {pod.name} is being pulled: {last_event.message.partition(' image ')[2]}"
+        activity = f"the node of pod {pod.name} is {as_clause(last_event.message)}"
     elif view.seconds_since(pod.status.start_time or pod.metadata.creation_timestamp) > MAX_START_S:
-        ruled_out = Finding(
-            text="ruled out: scheduling, the node's heartbeat, image pulls, volumes, crashes and probes"
-        )
-        return Explanation(
-            grade=Grade.WRONG,
-            state="is not ready",
-            cause=f"pod {pod.name} has not become ready in {age}, for an unknown reason",
-            remedy=advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace),
-            findings=(ruled_out, *warnings(view, pod)),
-            undecided=True,
+        remedy = advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace)
+        return symptom("", f"pod {pod.name} has been starting for {age}", remedy).behind(
+            "is not ready", *warnings(view, pod)
         )
     return Explanation(
         grade=Grade.WAITING,
@@ -253,7 +259,7 @@ def notes(view: View, pod: Pod) -> Iterator[Finding]:
 def worst_of_unready(view: View, pods: Sequence[Pod]) -> Explanation | None:
     """Return the most severe explanation among unready pods, noting how many share its cause."""
     unready = [pod for pod in pods if not pod.ready and pod.status.phase != "Succeeded"]
-    return _most_severe(view, sorted(unready, key=lambda pod: (pod.deleting, pod.finished)), Grade.WAITING)
+    return _most_severe(view, sorted(unready, key=lambda pod: (pod.deleting, pod.finished)), Grade.NOTE)
 
 
 def worst_of_ready(view: View, pods: Sequence[Pod], state: str) -> Explanation | None:
@@ -275,7 +281,7 @@ def _most_severe(view: View, pods: Sequence[Pod], mildest: Grade) -> Explanation
             problems.append((pod, first))
     if not problems:
         return None
-    pod, worst = min(problems, key=lambda problem: (problem[1].grade, problem[1].undecided))
+    pod, worst = min(problems, key=lambda problem: (problem[1].grade, problem[1].is_symptom))
     same = sum(explanation.cause == worst.cause for _, explanation in problems)
     others = f" (same cause in {several(same - 1, 'other pod')})" if same > 1 else ""
     text = f"Pod {pod.name} {worst.state.rstrip(',')}{others}"

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from typing import Any, Final
+from dataclasses import replace
+from typing import Final
 
 from control.insight.why import listeners
-from control.insight.why.explanation import listed
-from control.insight.why.fixes import Fix, Reason, fix_container
+from control.insight.why.explanation import Explanation, Field, symptom, wrong
+from control.insight.why.fixes import Fix, fix_container
 from control.insight.why.view import View
-from steersman.types import Event, Pod
+from steersman.types import Event, Pod, Service
 from steersman.types.core import Container, Probe
 from steersman_common.inspections import Sockets
 
-_PERMANENT_FAILURE: Final = re.compile(r"statuscode: 4|not found|no such file")  # failures that waiting does not fix
+KINDS: Final = ("readiness", "liveness", "startup")
 
 
 def probe_of(container: Container, kind: str) -> Probe | None:
@@ -32,63 +32,44 @@ def last_failure(events: Sequence[Event], kind: str) -> str:
     return ""
 
 
-def may_be_starting(probe: Probe, failure: str, running_s: float) -> bool:
-    """Whether the failures so far are normal for an application that is starting."""
-    return not failure or (running_s < _allowed_s(probe) and not _PERMANENT_FAILURE.search(failure))
-
-
-def explain(
-    view: View, pod: Pod, container: Container, *, title: str, kind: str, failure: str, workload: str
-) -> Reason:
-    """Return the cause and the remedy for a probe's failure. `title` names the container in a sentence."""
-    probe = probe_of(container, kind)
-    subject = f"the {kind} probe of {title} ({_action(probe) if probe is not None else ''})"
-    if not failure or probe is None:
-        return f"{subject} has not succeeded yet", ""
-
-    def set_in_probe(text: str, **fields: Any) -> Fix:
-        return fix_container(text, workload, pod, container, **{f"{kind}Probe": fields})
-
-    if "WRONG_VERSION_NUMBER" in failure:
-        return f"{subject} uses HTTPS, but the server speaks HTTP", set_in_probe(
-            "change the probe's scheme to HTTP", httpGet={"scheme": "HTTP"}
-        )
-    cause = f"{subject} fails: {failure.splitlines()[0]}"
-    if "statuscode: 404" in failure:
-        return cause, Fix("change the probe's path to one that the application serves", workload)
-    if "timed out" in failure or "deadline exceeded" in failure:
-        timeout_s = max(5, 2 * probe.timeout_seconds)
-        text = f"if the check is only slow, raise the probe's timeoutSeconds to {timeout_s}"
-        return cause, set_in_probe(text, timeoutSeconds=timeout_s)
-    if "connection refused" not in failure:
-        return cause, Fix("check the container's logs, or change the probe", workload)
-    declared, port = [port.container_port for port in container.ports], _port(probe)
+def explain(view: View, pod: Pod, container: Container, kind: str, failure: str, workload: str) -> Explanation:
+    """Explain a probe's failure. Only the pod's sockets can show whether the probe or the program is at fault."""
+    probe = probe_of(container, kind) or Probe()
+    subject = f"the {kind} probe of container {container.name} ({_action(probe)})"
+    field, number = Field.of(pod, container, f"{kind}Probe"), _port_number(container, probe)
     sockets = _tcp_sockets(view, pod, container, probe)
-    number = _port_number(container, probe)
-    if sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip)):
-        cause = f"{subject} fails, and the pod {fault.text}"
-        if fault.remedy:
-            return cause, fault.remedy
-        open_ports = sorted(open_port for _, open_port in listeners.open_ports(sockets))
-        # With several containers, the open ports may be a sidecar's, while the application is still starting.
-        if open_ports and len(pod.spec.containers) == 1 and not pod.spec.init_containers:
-            choices = " or ".join(map(str, open_ports[: listeners.MAX_PORTS]))
-            text = f"change the probe's port to {choices}"
-            text += f", or allow more time if port {number} opens later" if number in declared else ""
-            handler = "httpGet" if probe.http_get else "tcpSocket" if probe.tcp_socket else "grpc"
-            is_certain = len(open_ports) == 1
-            return cause, set_in_probe(text, **{handler: {"port": open_ports[0]}}) if is_certain else Fix(
-                text, workload
-            )
-        if kind == "readiness":
-            return cause, Fix("check the container's logs, or change the probe's port", workload)
-    if declared and isinstance(port, int) and port not in declared:
-        ports = listed(map(str, declared))
-        return cause, Fix(f"change the probe's port to one that the container declares: {ports}", workload)
-    if kind == "readiness":
-        return cause, Fix(f"change the probe's port if the application does not listen on {port}", workload)
-    text = "change the probe's port, or allow more time with a startupProbe's failureThreshold"
-    return f"{cause}, and it allows {_allowed_s(probe)} s for the start", Fix(text, workload)
+    remedy = Fix("check the container's log, or change the probe", workload)
+    if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
+        outcome = f"fails: {failure.splitlines()[0]}" if failure else "has not succeeded yet"
+        outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
+        return symptom(
+            "", f"{subject} {outcome}", remedy, field, error=failure if probe.exec or sockets.listening else ""
+        )
+    cause, ports = f"{subject} fails, and the pod {fault.text}", [port for _, port in listeners.open_ports(sockets)]
+    result = replace(wrong("", cause, fault.remedy or remedy, field), error=listeners.addresses(sockets))
+    if fault.remedy:
+        return result
+    if isinstance(name := _port(probe), str):
+        result = replace(result, fields=(field, Field.of(pod, container, f"ports[{name}].containerPort")))
+    expected = {port.container_port for port in container.ports} | {
+        listeners.target_port(pod, port)
+        for service in view.list(Service, pod.namespace)
+        if listeners.selects(service, pod)
+        for port in service.spec.ports
+    }
+    # The port may open later, or the open port may be a sidecar's.
+    if number in expected or len(ports) != 1 or (len(pod.spec.containers) > 1 and ports[0] not in expected):
+        return replace(result, is_symptom=True)
+    patch = {
+        f"{name}Probe": {
+            "httpGet" if other.http_get else "tcpSocket" if other.tcp_socket else "grpc": {"port": ports[0]}
+        }
+        for name in KINDS
+        if (other := probe_of(container, name)) and _port(other) == number
+    }
+    return wrong(
+        "", cause, fix_container(f"change the probe's port to {ports[0]}", workload, pod, container, **patch), field
+    )
 
 
 def _tcp_sockets(view: View, pod: Pod, container: Container, probe: Probe) -> Sockets:
@@ -110,7 +91,7 @@ def _port_number(container: Container, probe: Probe) -> int:
     return next((declared.container_port for declared in container.ports if declared.name == port), 0)
 
 
-def _allowed_s(probe: Probe) -> int:
+def allowed_s(probe: Probe) -> int:
     """How long a probe may fail after the start before that has an effect."""
     return probe.initial_delay_seconds + probe.period_seconds * probe.failure_threshold
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from dataclasses import replace
 from typing import Final
 
 from control.insight.why.fixes import Reason, advise
@@ -10,7 +10,6 @@ from steersman_common.images.errors import Cause, cause_in
 from steersman_common.images.reference import ImageNameError, parse
 
 OLD_UNREACHABLE: Final = "Cannot connect to host"  # what agents of earlier versions report
-_PLATFORM: Final = re.compile(rf"{Cause.PLATFORM.value} (\S+) in manifest: (.*)")
 
 
 def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: str = "") -> Reason | None:
@@ -23,16 +22,12 @@ def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: 
     except ImageNameError:
         return None
     hosts = f"/etc/containerd/certs.d/{registry}"
+    copy = advise("", "steer image pull {}", image, namespace=namespace)
     match Cause.UNREACHABLE if OLD_UNREACHABLE in message else cause_in(message):
         case Cause.OFFLINE:
             return (
                 f"the lab is offline, and the cluster has no image {image}{hint}",
-                advise(
-                    "load the image from a file with `steer image load`, or copy it into the cluster",
-                    "steer image pull {}",
-                    image,
-                    namespace=namespace,
-                ),
+                replace(copy, text="load the image from a file with `steer image load`, or copy it into the cluster"),
             )
         case Cause.CLUSTER:
             return (
@@ -47,11 +42,9 @@ def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: 
         case Cause.DNS:
             return (
                 f"node {node} can't resolve a host name that it needs for image {image}",
-                advise(
-                    "check the registry's name, the node's DNS servers and its HTTPS_PROXY, or copy the image",
-                    "steer image pull {}",
-                    image,
-                    namespace=namespace,
+                replace(
+                    copy,
+                    text="check the registry's name, the node's DNS servers and its HTTPS_PROXY, or copy the image",
                 ),
             )
         case Cause.UNKNOWN_CA:
@@ -78,12 +71,10 @@ def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: 
         case Cause.UNREACHABLE:
             return (
                 f"node {node} can't reach the registry of {image}",
-                advise(
-                    "check the registry's name and port and the node's network and firewall, set HTTPS_PROXY if it needs"
+                replace(
+                    copy,
+                    text="check the registry's name and port and the node's network and firewall, set HTTPS_PROXY if it needs"
                     " a proxy, or copy the image",
-                    "steer image pull {}",
-                    image,
-                    namespace=namespace,
                 ),
             )
         case Cause.RATE_LIMIT:
@@ -94,9 +85,6 @@ def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: 
                     " imagePullSecrets (in a lab, `docker login` is enough)"
                 ),
             )
-        case Cause.PLATFORM if (platforms := _PLATFORM.search(message)) is not None:
-            return (
-                f"image {image} has no variant for {platforms[1]}, the platform of node {node}: {platforms[2]}",
-                f"use an image that is built for {platforms[1]}, or select other nodes by the label kubernetes.io/arch",
-            )
+        case Cause.PLATFORM:
+            return message, f"use an image for the platform of node {node}, or select nodes by kubernetes.io/arch"
     return None

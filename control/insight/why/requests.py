@@ -8,7 +8,7 @@ from typing import Final
 from urllib.parse import urljoin
 
 from control.insight.why import certificates
-from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.explanation import Explanation, Grade, listed, wrong
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -61,7 +61,7 @@ class Request:
                 grade=Grade.WRONG if routing.port_taken else Grade.WAITING,
                 state=f"{UNREACHABLE} at {listed(closed)}" if listening else UNREACHABLE,
                 cause=f"on node {node}, {routing.port_problem}",
-                remedy="stop that program, or use another port" if routing.port_taken else check,
+                remedy="use another port, or move that program to one" if routing.port_taken else check,
             )
 
     def certificate_faults(self, namespace: str) -> Iterator[Explanation]:
@@ -80,7 +80,7 @@ class Request:
         if self._routing is not None and self._routing.tls != (self.url.scheme == "https"):
             scheme = "https" if self._routing.tls else "http"
             cause = f"port {self.url.port} serves {scheme.upper()}"
-            yield Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=cause, remedy=f"use {scheme}://")
+            yield wrong(UNREACHABLE, cause, f"use {scheme}://")
         yield from self.certificate_faults(namespace)
         for node, routing in self._routings.items():
             if routing.rejection and routing.route == self.route:
@@ -151,7 +151,8 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
     logs = "check the application's log"
 
     def fault(cause: str, remedy: Remedy = "", grade: Grade = Grade.WRONG) -> Explanation:
-        return Explanation(grade=grade, state=f"returns {status}" if status else "fails", cause=cause, remedy=remedy)
+        state = f"returns {status}" if status else "fails"
+        return Explanation(grade=grade, state=state, cause=cause, remedy=remedy, is_symptom=grade < Grade.NOTE)
 
     if response.timed_out:
         return fault(

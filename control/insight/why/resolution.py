@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from control.insight.why import pods
-from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.explanation import Explanation, Grade, listed, wrong
 from control.insight.why.fixes import Fix, Reason, advise
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -34,7 +34,7 @@ def of_service(view: View, service: Service, client: Pod) -> Explanation:
         )
     cause, remedy = _failure(view, client, reply)
     state = f"cannot be resolved as {reply.name} by pod {client.name}"
-    return Explanation(grade=Grade.WRONG, state=state, cause=cause, remedy=remedy)
+    return wrong(state, cause, remedy)
 
 
 def _unchecked(unchecked: Unchecked) -> Explanation:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpointslice import MANAGED_BY_LABEL
 from control.insight.why import connections, listeners, loadbalancers, podnetwork, pods, spelling
-from control.insight.why.explanation import Explanation, Grade, label, listed, several
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, symptom, wrong
 from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -51,7 +51,12 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
     yield from podnetwork.of_pods(view, ready, "may be unreachable")
     verdicts = [_of_port(view, service, port, ready) for port in ports[: listeners.MAX_PORTS]]
     faults = [verdict for verdict in verdicts if verdict.grade is not Grade.FINE]
-    yield from faults
+    # A headless Service's ports may be placeholders, and a chart may declare a port for a feature that is turned off.
+    is_spare = service.headless or len(faults) < len(verdicts)
+    yield from (
+        dataclasses.replace(fault, grade=Grade.NOTE) if is_spare and _is_unused(view, service, fault) else fault
+        for fault in faults
+    )
     if not any(fault.grade is Grade.WRONG for fault in faults):
         yield from connections.blocked(view, ports, ready)
         yield from loadbalancers.examine(view, service)
@@ -76,6 +81,17 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
     )
 
 
+def _is_unused(view: View, service: Service, fault: Explanation) -> bool:
+    """Whether a closed port is harmless. It is not if the pod listens on a port that the Service does not reach."""
+    if service.headless or fault.pod is None:
+        return True
+    targets = sorted({listeners.target_port(fault.pod, port) for port in service.spec.ports} - {0})
+    (reply,) = view.nodes.sockets([fault.pod], lambda _pod: targets)
+    return isinstance(reply, Unchecked) or (
+        not fault.origin and all(port in targets for _, port in listeners.open_ports(reply))
+    )
+
+
 def address_of(pod: Pod, family: Family) -> str:
     """A pod's address of a family, or an empty string."""
     return family.first((pod.status.pod_ip, *(entry.ip for entry in pod.status.pod_ips)))
@@ -83,11 +99,10 @@ def address_of(pod: Pod, family: Family) -> str:
 
 def without_address(pod: Pod, family: Family, state: str) -> Explanation:
     """Explain that a pod has no address of a Service's family."""
-    return Explanation(
-        grade=Grade.WRONG,
-        state=state,
-        cause=f"pod {pod.name} has no {family.name} address",
-        remedy=f"give node {pod.spec.node_name} such an address, because the pod uses the host's network"
+    return wrong(
+        state,
+        f"pod {pod.name} has no {family.name} address",
+        f"give node {pod.spec.node_name} such an address, because the pod uses the host's network"
         if pod.spec.host_network
         else "recreate the pod if it is older than `steer cluster enable-ipv6`, or else check its node",
     )
@@ -113,9 +128,11 @@ def _of_port(
         if pod.metadata.labels != faulty.metadata.labels and pods.workload_of(view, pod) != workload
     ]
     if others and listeners.of_port(view, service, port, others, connect=connect).grade is Grade.FINE:
-        cause = f"its selector also matches {workload}, and{verdict.cause.partition(', and')[2]}"
+        cause = f"{verdict.cause}: the selector also matches {workload}"
         remedy = fix_spec(f"narrow the selector, unless {workload} should serve this port too", service)
-        return dataclasses.replace(verdict, cause=cause, remedy=remedy, origin=label("service", service.name))
+        return dataclasses.replace(
+            verdict, cause=cause, remedy=remedy, origin=label("service", service.name), is_symptom=False
+        )
     return dataclasses.replace(verdict, origin=workload)
 
 
@@ -159,11 +176,10 @@ def _of_ready_pods(view: View, ready: Sequence[Pod], state: str) -> Iterator[Exp
     """Pods that count as ready, but do not listen where their Services send traffic, or on their declared ports."""
     if not ready:
         return
-    labels = ready[0].metadata.labels.items()
     selecting = [
         service
         for service in view.list(Service, ready[0].namespace)
-        if service.spec.selector and service.spec.selector.items() <= labels
+        if listeners.selects(service, ready[0]) and not service.headless
     ]
     for service in selecting[:MAX_SERVICES]:
         ports = [port for port in service.spec.ports[: listeners.MAX_PORTS] if listeners.target_port(ready[0], port)]
@@ -201,11 +217,10 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
         backends = {} if service.headless else view.nodes.backends(service)
         if port := _unrouted(ports, backends):
             offered = listed(f'"{entry.name}"/{entry.protocol}' for part in slices for entry in part.ports)
-            return Explanation(
-                grade=Grade.WRONG,
-                state=f"refuses connections on port {port.port}",
-                cause=f'no ready endpoint has the port "{port.name}"/{port.protocol} (the endpoints have {offered})',
-                remedy="use the Service's port name, protocol and IP family in the endpoints, and mark them as ready",
+            return wrong(
+                f"refuses connections on port {port.port}",
+                f'no ready endpoint has the port "{port.name}"/{port.protocol} (the endpoints have {offered})',
+                "use the Service's port name, protocol and IP family in the endpoints, and mark them as ready",
             )
         return Explanation(
             grade=Grade.FINE,
@@ -217,6 +232,7 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
         grade=Grade.WRONG,
         state=UNREACHABLE,
         cause="it has no selector and no endpoints",
+        if_needed=True,
         remedy=advise(
             "set a selector", "steer set selector service {} KEY=VALUE", service.name, namespace=service.namespace
         ),
@@ -228,7 +244,7 @@ def _built_in(view: View, service: Service, ports: Sequence[ServicePort], count:
     backends = view.nodes.backends(service)
     if not count or _unrouted(ports, backends):
         cause, remedy = "it has no ready endpoint", advise("check the members and nodes", "steer cluster status")
-        return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=cause, remedy=remedy)
+        return wrong(UNREACHABLE, cause, remedy)
     return Explanation(
         grade=Grade.FINE,
         state=f"is built in, and has {several(count, 'endpoint')}",
@@ -247,17 +263,14 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             template = workload["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
             if selector.matches(template):
                 name = workload["metadata"]["name"]
-                replicas = workload["spec"].get("replicas", 1)
-                workload_cause = (
-                    f"{kind} {name}, which creates the pods with the labels {text}, "
-                    f"{'is scaled to 0' if replicas == 0 else 'has no running pods'}"
-                )
-                remedy = (
-                    advise("scale it up", "steer scale {} --replicas 1", label(kind, name), namespace=service.namespace)
-                    if replicas == 0
-                    else advise("find out why", "steer why {}", label(kind, name), namespace=service.namespace)
-                )
-                return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=workload_cause, remedy=remedy)
+                target, subject = label(kind, name), f"{kind} {name}, which creates the pods with the labels {text},"
+                if workload["spec"].get("replicas") == 0:
+                    remedy = advise("scale it up", "steer scale {} --replicas 1", target, namespace=service.namespace)
+                    return note(UNREACHABLE, f"{subject} is scaled to 0", remedy, Field("spec.replicas", kind, name))
+                remedy = advise("find out why", "steer why {}", target, namespace=service.namespace)
+                idle = symptom(UNREACHABLE, f"{subject} has no running pods", remedy)
+                return dataclasses.replace(idle, origin=target, if_needed=kind == "DaemonSet")
+    fields = (Field("spec.selector", "Service", service.name),)
     candidates = _candidates(view.list(Pod, service.namespace), match_labels)
     similar = [
         (labels, pod)
@@ -272,6 +285,7 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             grade=Grade.WRONG,
             state=UNREACHABLE,
             cause=f"{cause} (pod {similar_pod.name} has {pod_labels})",
+            fields=fields,
             remedy=fix_spec(
                 f"change the selector to {pod_labels}",
                 service,
@@ -280,25 +294,14 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             ),
         )
     elsewhere = sorted({pod.namespace for pod in view.list(Pod, "", selector)})
-    if elsewhere:
-        return Explanation(
-            grade=Grade.WRONG,
-            state=UNREACHABLE,
-            cause=f"{cause} (matching pods are in namespace {listed(elsewhere)})",
-            remedy="create the Service in the namespace of its pods: it cannot select pods in other namespaces",
-        )
-    existing_pods = Finding(
-        text=f"pods in the namespace: {listed(pod.name for pod in view.list(Pod, service.namespace))}"
-    )
     if candidates:
         cause += f" (the pods there have {listed(dict(similar) or candidates, MAX_CANDIDATES)})"
-    return Explanation(
-        grade=Grade.WRONG,
-        state=UNREACHABLE,
-        cause=cause,
-        remedy=fix_spec("create the pods, or fix the selector", service),
-        findings=(existing_pods,),
-    )
+    elif elsewhere:
+        cause += f" (matching pods are in namespace {listed(elsewhere)}, where the Service cannot select them)"
+    others = [other for other in view.list(Service, service.namespace) if not other.headless]
+    has_unserved = any(not any(listeners.selects(other, pod) for other in others) for pod in candidates.values())
+    problem = wrong(UNREACHABLE, cause, fix_spec("create the pods, or fix the selector", service), *fields)
+    return dataclasses.replace(problem, if_needed=not has_unserved)
 
 
 def _candidates(members: Sequence[Pod], match_labels: dict[str, str]) -> dict[str, Pod]:
@@ -322,19 +325,18 @@ def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Ex
         if not view.is_missing(Service, namespace, name):
             return None
         existing_names = [other.name for other in view.list(Service, namespace)]
-        return Explanation(
-            grade=Grade.WRONG,
-            state=UNREACHABLE,
-            cause=f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(existing_names)})",
-            remedy="create it, or fix the name",
+        return wrong(
+            UNREACHABLE,
+            f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(existing_names)})",
+            "create it, or fix the name",
         )
     known = {str(entry.port) for entry in service.spec.ports} | {entry.name for entry in service.spec.ports}
     if port and port not in known and service.spec.type != "ExternalName":
-        return Explanation(
-            grade=Grade.WRONG,
-            state=UNREACHABLE,
-            cause=f"Service {name} has no port {port} (it has {listed(str(entry.port) for entry in service.spec.ports)})",
-            remedy="fix the port",
+        return wrong(
+            UNREACHABLE,
+            f"Service {name} has no port {port} (it has {listed(str(entry.port) for entry in service.spec.ports)})",
+            "fix the port",
+            Field("spec.ports", "Service", name),
         )
     if service.spec.type == "LoadBalancer":  # this traffic bypasses the load balancer
         service = replace(service, spec=replace(service.spec, type="ClusterIP"))

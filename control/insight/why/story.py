@@ -7,6 +7,7 @@ as a story: the agent removed a pod, because its ReplicaSet was scaled down, bec
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any, Final
 
 import msgspec
@@ -21,7 +22,8 @@ from steersman_common.changes import ABSENT, Change, changes
 
 MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop
 FIELDS_PER_WRITE: Final = 2  # shown for each write
-MAX_VALUE_LENGTH: Final = 40  # characters of a value
+MAX_VALUE_LENGTH: Final = 80  # characters of a value
+DELETION_MARK: Final = b'"deletionTimestamp":'
 # Fields that controllers maintain. Changes to them are not shown.
 BOOKKEEPING_PATHS: Final = (
     "status",
@@ -62,6 +64,11 @@ def fields(before: bytes, after: bytes) -> list[Change]:
     return [change for change in differences if not change.path.startswith(BOOKKEEPING_PATHS)]
 
 
+def deletion_request(writes: Sequence[PastWrite]) -> PastWrite:
+    """Return the write that set deletionTimestamp, or else the removal, with which `writes` starts."""
+    return [writes[0], *takewhile(lambda write: DELETION_MARK in write.kv.value and not write.deleted, writes[1:])][-1]
+
+
 def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], index: int) -> str:
     """Describe `writes[index]`, such as "created Pod web". Return "" for a status update.
 
@@ -87,19 +94,19 @@ def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
     """Summarize changed fields. With `secret`, omit their values."""
     texts = []
     for change in differences[:FIELDS_PER_WRITE]:
-        values = [_short(change.before), _short(change.after)]
+        values = [short(change.before), short(change.after)]
         transition = "" if secret or not all(values) else f": {values[0]} -> {values[1]}"
         texts.append(f"{change.path}{transition}")
     omitted = len(differences) - FIELDS_PER_WRITE
     return ", ".join(texts) + (f" and {omitted} more" if omitted > 0 else "")
 
 
-def _short(value: Any) -> str:
-    """Format a scalar value. Return "" for a list, a map or a long value."""
+def short(value: Any) -> str:
+    """Format a value. Return "" for a long one."""
     if value is ABSENT or value is None:
         return "<none>"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    return text if len(text) <= MAX_VALUE_LENGTH and not isinstance(value, dict | list) else ""
+    return text if len(text) <= MAX_VALUE_LENGTH and "\n" not in text else ""
 
 
 def finding(resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite], index: int) -> Finding | None:

@@ -7,23 +7,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from difflib import get_close_matches
+from typing import Final
 
 from msgspec.structs import replace as changed
 
 from control.ingress.gateway.definitions import GROUP
 from control.insight.why import certificates, connections, gateways, ingresses, services
-from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings
+from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.requests import UNREACHABLE, Request
-from control.insight.why.view import View
+from control.insight.why.view import Document, View
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman.types.proxy import Route
 from steersman_common.inspections import DEFAULT_PORTS, Url
 
-Document = dict[str, Any]
 INGRESS: Final = "networking.k8s.io/v1/Ingress"
 HTTP_ROUTE: Final = f"{GROUP}/v1/HTTPRoute"
 KINDS: Final = {  # by the first part of a route's name
@@ -105,7 +105,8 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
             names_service = problem.cause.startswith(f"Service {name} ")
             cause = problem.cause if names_service else f"Service {name} {problem.state}: {problem.cause}"
             if not (problem.undecided and request.status):
-                yield replace(problem, state=problem.state if problem.undecided else state, cause=cause)
+                grade = Grade.WRONG if responses and problem.grade is Grade.NOTE else problem.grade
+                yield replace(problem, grade=grade, state=problem.state if problem.undecided else state, cause=cause)
         elif (responses or not request.status) and (service := view.get(Service, namespace, name)) is not None:
             yield from connections.blocks_proxies(view, service, backend.port)
     yield from responses
@@ -145,16 +146,15 @@ def _unrouted(view: View, request: Request, namespace: str) -> tuple[Document | 
         return None, [Explanation(grade=Grade.WAITING, state="was not checked", cause=cause, undecided=True)]
     if with_host:
         return with_host[0], [_unmatched(view, with_host[0], url)]
-    hosts = sorted({host for document in documents for host in _hosts(document)} - {""})
-    hosts_note = f" (their hosts: {listed(hosts)})" if hosts else ""
+    owners = {host: _title(document) for document in documents for host in _hosts(document) if host}
+    hosts = [f"{host} in {owners[host]}" for host in get_close_matches(url.host, owners, 3, 0)]
+    hosts_note = f" (the closest hosts: {listed(hosts)})" if hosts else ""
     if any(scopes.values()):
         cause = f"no Ingress or HTTPRoute in namespace {namespace} has the host {url.host}{hosts_note}"
         state = "has no route that you may read"
         return None, [Explanation(grade=Grade.WAITING, state=state, cause=cause, undecided=True)]
     cause = f"no Ingress or HTTPRoute has the host {url.host}{hosts_note}"
-    return None, [
-        Explanation(grade=Grade.WRONG, state=NO_ROUTE, cause=cause, remedy="add a rule for it, or fix the URL")
-    ]
+    return None, [wrong(NO_ROUTE, cause, "add a rule for it, or fix the URL")]
 
 
 def _object_faults(view: View, document: Document, url: Url) -> Iterator[Explanation]:
@@ -180,7 +180,7 @@ def _unmatched(view: View, document: Document, url: Url) -> Explanation:
     if not _may_match(document, url):
         paths = listed((f"{path} ({path_type})" for path_type, path in _paths(document, url.host)), 5)
         cause = f"no path of {_title(document)} matches {url.path} (it has {paths})"
-        return Explanation(grade=Grade.WRONG, state=NO_ROUTE, cause=cause, remedy=Fix("add or widen a path", target))
+        return wrong(NO_ROUTE, cause, Fix("add or widen a path", target))
     if refusal := ingresses.refusal(view, document):
         return _as_url_fault(document, refusal, NO_ROUTE)
     return Explanation(

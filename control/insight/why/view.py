@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import partial, wraps
 from itertools import takewhile
-from typing import Any, TypeVar, cast, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
@@ -30,6 +30,7 @@ from steersman_common.durations import human_duration
 
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")
+P = ParamSpec("P")
 Document = dict[str, Any]
 # Takes a claim's namespace and name, and returns its PersistentVolumeClaimMetrics.
 MeasureClaim = Callable[[str, str], Document | None]
@@ -57,6 +58,8 @@ class View:
         self.revision = source.revision
         self.looked_at: dict[str, None] = {}
         self.hidden: dict[str, None] = {}
+        self.results: dict[object, Any] = {}  # of the functions with `per_view`
+        self._forbidden: set[str] = set()  # keys
         self._source = source
         self._registry = registry
         self._values: dict[str, KeyValue | None] = {}
@@ -89,7 +92,7 @@ class View:
         resource = self.resource(kind)
         if resource is None:
             return False
-        return self._load(resource, namespace, name) is None and resource.qualified not in self.hidden
+        return self._load(resource, namespace, name) is None and resource.key(namespace, name) not in self._forbidden
 
     @overload
     def list(self, kind: type[K], namespace: str = ..., selector: Selector | None = ...) -> list[K]: ...
@@ -218,7 +221,10 @@ class View:
     def _load(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
         key = resource.key(namespace, name)
         if key not in self._values:
-            self._values[key] = self._tracked_read(resource, lambda: self._source.one(resource, namespace, name), None)
+            kv: Any = self._tracked_read(resource, lambda: self._source.one(resource, namespace, name), False)
+            self._values[key] = kv or None
+            if kv is False:
+                self._forbidden.add(key)
         return self._values[key]
 
     def _load_all(self, resource: Resource, namespace: str, keys: Sequence[str] | None) -> Iterable[KeyValue]:
@@ -250,6 +256,19 @@ class View:
             return cast("R", if_forbidden)
         self.looked_at[resource.qualified] = None
         return result
+
+
+def per_view(function: Callable[Concatenate[View, P], R]) -> Callable[Concatenate[View, P], R]:
+    """Remember a function's results for as long as its view exists. Callers must not change them."""
+
+    @wraps(function)
+    def remembered(view: View, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        call = function, args, *kwargs.items()
+        if call not in view.results:
+            view.results[call] = function(view, *args, **kwargs)
+        return view.results[call]
+
+    return remembered
 
 
 def _decoded(kind: type[K] | str, kv: KeyValue) -> Any:

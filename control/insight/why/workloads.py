@@ -6,10 +6,19 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from control.insight.why import podnetwork, pods, refusals
-from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, several, warnings
+from control.insight.why import graph, podnetwork, pods, refusals
+from control.insight.why.explanation import (
+    Explanation,
+    Field,
+    Grade,
+    by_severity,
+    label,
+    listed,
+    note,
+    several,
+    warnings,
+)
 from control.insight.why.fixes import Fix, advise, fix_spec
-from control.insight.why.story import fields, finding, is_person
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.selectors import Selector, from_label_selector, from_labels
@@ -23,7 +32,6 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
-from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 from steersman_common.shell import shell_command
 
@@ -40,20 +48,20 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     state = f"has {ready} of {several(desired, 'pod')} ready"
     target = label(workload.KIND, workload.name)
     if isinstance(workload, Deployment) and workload.spec.paused:
-        yield Explanation(
-            grade=Grade.DEGRADED if ready >= desired else Grade.WRONG,
-            state="is not rolling out changes",
-            cause="it is paused",
-            remedy=Fix(
+        yield note(
+            "is not rolling out changes",
+            "it is paused",
+            Fix(
                 "resume it",
                 target,
                 {"spec": {"paused": False}},
                 command=shell_command("steer rollout resume {}", target),
                 operational=True,
             ),
+            Field("spec.paused", workload.KIND, workload.name),
         )
     if not desired:
-        yield _scaled_to_zero(view, workload)
+        yield _scaled_to_zero(workload)
         return
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
         yield absent.behind(state)
@@ -64,7 +72,14 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         for pod in _pods(view, workload)
         if (owner := pod.metadata.controller) is not None and owner.uid in owner_uids
     ]
-    refused = next(iter(by_severity(filter(None, (refusal(view, pod_owner, state) for pod_owner in owners)))), None)
+    refused = next(
+        iter(
+            by_severity(
+                filter(None, (refusal(view, pod_owner, state) for pod_owner in owners if pod_owner.spec.replicas))
+            )
+        ),
+        None,
+    )
     if refused is not None and ready < desired:
         yield refused
     elif refused is not None and refused.grade is Grade.WRONG:
@@ -81,7 +96,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         yield ready_pod_problem
     if ready >= desired:
         yield Explanation(grade=Grade.FINE, state=f"has {desired} of {several(desired, 'pod')} ready")
-    elif refused is None and problem is None:
+    elif refused is None and problem is None and not (isinstance(workload, Deployment) and workload.spec.paused):
         count = len([pod for pod in workload_pods if not pod.deleting])
         yield Explanation(
             grade=Grade.WAITING,
@@ -119,8 +134,7 @@ def _unready_problem(
     ):
         progress = "is stuck in a rollout" if problem.grade is Grade.WRONG else "is rolling out"
         state = f"{progress}, with {workload.status.updated_replicas} of {workload.spec.replicas} pods updated,"
-    changed = change_of(view, workload, "spec.template")
-    return problem.behind(state, *([changed] if changed is not None else []))
+    return problem.behind(state)
 
 
 def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[Explanation]:
@@ -134,11 +148,10 @@ def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[E
     if old and strategy.type == "OnDelete":
         yield _on_delete(old[0], len(old))
     elif below_partition:
-        yield Explanation(
-            grade=Grade.WAITING if len(below_partition) < len(members) else Grade.DEGRADED,
-            state=f"keeps pod {listed(below_partition)} at the old template",
-            cause=f"its updateStrategy has the partition {partition}",
-            remedy=fix_spec(
+        yield note(
+            f"keeps pod {listed(below_partition)} at the old template",
+            f"its updateStrategy has the partition {partition}",
+            fix_spec(
                 "to update all pods, set the partition to 0",
                 workload,
                 updateStrategy={"rollingUpdate": {"partition": 0}},
@@ -147,47 +160,25 @@ def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[E
 
 
 def _on_delete(pod: Pod, count: int) -> Explanation:
-    return Explanation(
-        grade=Grade.DEGRADED,
-        state=f"keeps {several(count, 'pod')} at the old template",
-        cause="its updateStrategy is OnDelete",
-        remedy=advise("delete the pods one at a time", "steer delete pod {}", pod.name, namespace=pod.namespace),
+    return note(
+        f"keeps {several(count, 'pod')} at the old template",
+        "its updateStrategy is OnDelete",
+        advise("delete the pods one at a time", "steer delete pod {}", pod.name, namespace=pod.namespace),
     )
 
 
-def change_of(view: View, obj: KubeObject, path: str) -> Finding | None:
-    """Return the last change that a user made to a field, not counting the object's creation."""
-    resource = view.resource(type(obj))
-    if resource is None:
-        return None
-    writes = view.current_writes(resource, obj.namespace, obj.name)
-    for index, write in enumerate(writes[:-1]):
-        if is_person(write.cause.actor):
-            changed = fields(writes[index + 1].kv.value, write.kv.value)
-            if any(field.path.startswith(path) for field in changed):
-                return finding(resource, obj.namespace, obj.name, writes, index)
-    return None
-
-
-def _scaled_to_zero(view: View, workload: Replicated) -> Explanation:
-    changed = change_of(view, workload, "spec.replicas")
-    scalers = [
-        hpa.name
-        for hpa in view.list(HorizontalPodAutoscaler, workload.namespace)
-        if (hpa.spec.scale_target_ref.kind, hpa.spec.scale_target_ref.name) == (workload.KIND, workload.name)
-    ]
-    hint = f" (which disables its autoscaler {listed(scalers)})" if scalers else ""
+def _scaled_to_zero(workload: Replicated) -> Explanation:
     return Explanation(
         grade=Grade.PAST,
         state="runs no pods",
-        cause=f"it is scaled to 0{hint}",
+        cause="it is scaled to 0",
         remedy=advise(
             "scale it up",
             "steer scale {} --replicas 1",
             label(workload.KIND, workload.name),
             namespace=workload.namespace,
         ),
-        findings=(changed,) if changed is not None else (),
+        fields=(Field("spec.replicas", workload.KIND, workload.name),),
     )
 
 
@@ -201,16 +192,16 @@ def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
         ),
         None,
     )
-    message = condition.message if condition is not None else ""
-    if condition is None:
-        failures = [event for event in view.events(pod_owner.uid, pod_owner.namespace) if event.reason == FAILED_CREATE]
-        successes = [
-            event for event in view.events(pod_owner.uid, pod_owner.namespace) if event.reason == "SuccessfulCreate"
-        ]
-        if not failures or (successes and (successes[-1].last_timestamp or "") > (failures[-1].last_timestamp or "")):
-            return None
-        message = failures[-1].message
-    explanation = refusals.of_controller(view, pod_owner.namespace, message, state)
+    events = [
+        event
+        for event in view.events(pod_owner.uid, pod_owner.namespace)
+        if event.reason in (FAILED_CREATE, "SuccessfulCreate")
+    ]
+    failure = events[-1] if events and events[-1].reason == FAILED_CREATE else None
+    if (report := failure or condition) is None:
+        return None
+    message, key = report.message, graph.key(view, pod_owner.KIND, pod_owner.namespace, pod_owner.name)
+    explanation = refusals.of_controller(view, key, message, int((failure or pod_owner).metadata.resource_version))
     verb = "can't" if explanation.grade is Grade.WRONG else "could not"
     return explanation.behind(state, Finding(text=f"{pod_owner.KIND} {pod_owner.name} {verb} create pods: {message}"))
 
@@ -249,11 +240,12 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
     if not desired:
         selector = workload.spec.template.spec.node_selector
         labels = ",".join(f"{key}={value}" for key, value in selector.items())
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="runs no pods",
-            cause=f"no node has the labels {labels}" if labels else "no node matches its affinity and tolerations",
-            remedy=fix_spec("label a node, or fix its scheduling constraints", workload),
+        yield note(
+            "runs no pods",
+            f"no node has the labels {labels}" if labels else "no node matches its affinity and tolerations",
+            fix_spec("label a node, or fix its scheduling constraints", workload),
+            Field("nodeSelector"),
+            Field("affinity"),
         )
         return
     workload_pods = view.list(Pod, workload.namespace, from_label_selector(workload.spec.selector))

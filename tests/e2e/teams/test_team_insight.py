@@ -66,7 +66,7 @@ def test_cluster_wide_views_leave_out_the_other_team(lab: Lab, owner: Team, othe
 
 def test_the_list_of_problems_has_only_the_callers_namespace(owner: Team, other: Team) -> None:
     owner.steer("create", "service", "clusterip", "lonely", "--tcp", "80")
-    assert f"critical {owner.namespace} service/lonely" in " ".join(owner.steer("why").split())
+    assert f"{owner.namespace} service/lonely" in " ".join(owner.steer("why").split())
     assert "lonely" in owner.request(f"/why?namespace={owner.namespace}")[1]
     assert "lonely" not in other.steer("why") + other.steer("why", "-n", owner.namespace) + other.request("/why")[1]
 

@@ -101,7 +101,7 @@ async def test_a_platform_that_the_cluster_lacks_is_pulled_by_digest_but_not_by_
     node = await registries.node()
     with pytest.raises(RuntimeFailure, match="has only its other platforms") as caught:
         await node.pull(registries.name)
-    assert f"built for linux/{ARCHITECTURE}" in pull_advice(str(caught.value), registries.name, "node-1")[1]
+    assert f"linux/{ARCHITECTURE}" in pull_advice(str(caught.value), registries.name, "node-1")[0]
     assert (await node.pull(f"{registries.name}@{index.digest}")).id == REAL.config.digest
 
 

@@ -26,7 +26,6 @@ TABLES = {
     ("control.registry.custom.formats", "pattern"): "compiled_by(__file__)",
     ("steersman_cli.compose.project", "valid"): "[RESTART_POLICY, RESTART_CONDITION]",
     ("control.ingress.nginx.paths", "f'(?<={pattern})'"): "[]",  # compiled, but never matched
-    ("control.insight.why.clues", "pattern"): "[pattern for pattern, _ in _RULES]",
     ("control.insight.why.configuration", "trap.symptom"): "[trap.symptom for trap in valuetraps.TRAPS.values()]",
     ("steersman_cli.commands.admin.backup", "CLAIM_NAME if of_claim else DNS_LABEL"): "[CLAIM_NAME, DNS_LABEL]",
     ("steersman_common.backupjob", "form"): "SFTP_FORMS",

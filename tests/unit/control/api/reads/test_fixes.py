@@ -8,7 +8,7 @@ from steersman_cli.commands.insight.fix import apply_fix
 from tests.e2e.diagnoses.shorthand import manifest
 from tests.unit.control.insight.why.world import crashed, waiting
 
-LIMITED = {"resources": {"limits": {"memory": "64Mi"}}}
+LIMITED = {"resources": {"limits": {"memory": "128m"}}}
 OUT_OF_MEMORY = crashed(137, "OOMKilled")
 
 
@@ -28,7 +28,7 @@ async def failing_pod(api, fields, state, owner=None):
 @pytest.mark.parametrize(
     ("fields", "state", "change"),
     [
-        (LIMITED, OUT_OF_MEMORY, "containers[main].resources.limits.memory: 64Mi -> 128Mi"),
+        (LIMITED, OUT_OF_MEMORY, "containers[main].resources.limits.memory: 128m -> 128Mi"),
         (
             {"envFrom": [{"configMapRef": {"name": "setings"}}, {"secretRef": {"name": "setings"}}]},
             waiting("CreateContainerConfigError", 'configmap "setings" not found'),
@@ -122,5 +122,5 @@ async def test_a_secret_is_repaired_without_its_value_in_the_answer(api):
 async def test_a_pod_that_owns_data_is_never_replaced(api):
     volume = {"ephemeral": {"volumeClaimTemplate": {"spec": manifest("pvc/data", {})["spec"]}}}
     answer = await failing_pod(api, LIMITED | {"mount": {"/data": volume}}, OUT_OF_MEMORY)
-    assert "raise the memory limit" in answer.fix
+    assert "change the limit" in answer.fix
     assert answer.patch is None

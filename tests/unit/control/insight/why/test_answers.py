@@ -84,7 +84,6 @@ def test_a_claim_without_a_volume_names_the_class_or_the_volume_that_is_missing(
     world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": volume})
     answer = world.why("PersistentVolumeClaim", "data")
     assert "PersistentVolume v does not match claim data: its capacity is 10Mi" in answer.cause
-    assert "PersistentVolume v does not match: its capacity is 10Mi, less than 1Gi" in texts(answer)
 
 
 def test_a_node_says_why_it_is_not_ready_or_why_it_cannot_be_drained() -> None:
@@ -116,8 +115,9 @@ def test_the_change_that_came_before_it_broke_is_named_first() -> None:
     world.later(120)
     answer = world.why("Pod", "web", since=began)
     assert answer.answer == (
-        "Pod web has been unhealthy for 2m because shortly before, alice changed ConfigMap settings: "
-        f"data.colour: red -> blue; revert that change: steer undo {revision}."
+        "Pod web has been unhealthy for 2m. The cause is not known. Evidence: before that, alice changed ConfigMap "
+        "settings: data.colour: red -> blue; if the change to ConfigMap settings was a mistake, revert it: "
+        f"steer undo {revision} -n default."
     )
     assert "has not changed" in world.why("Pod", "web", since=revision + 1).answer
 

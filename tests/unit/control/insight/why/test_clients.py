@@ -123,8 +123,11 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
     world.put(pod("web", crashed(1), hostNetwork=True, container={"ports": [{"containerPort": 80}]}))
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 80, **holder),))
     world.agents.forbidden = {"nodes/proxy"}
-    assert world.why("Pod", "web").cause == f"container c exits with code 1{cause or ' for an unknown reason'}"
-    assert world.agents.asked == [ListSockets("default", "web", (80,), owners=True, name_programs=False)]
+    answer = world.why("Pod", "web")
+    assert f"container c exits with code 1{cause}" in answer.cause
+    assert answer.undecided == (not cause)
+    assert "stop" not in answer.fix
+    assert world.agents.asked[0] == ListSockets("default", "web", (80,), owners=True, name_programs=False)
 
 
 @pytest.mark.parametrize(
@@ -135,6 +138,8 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
         ([], "listen udp 0.0.0.0:53: bind: address already in use", True),
         ([], "12:53:01 listen tcp :80: bind: address already in use", False),
         ([{"containerPort": 53}], "listen tcp :80: bind: address already in use", False),
+        ([{"containerPort": 53}], "bind myhost:8080: address already in use", False),
+        ([{"containerPort": 53}], "::1#953: address in use", False),
         ([], "listen tcp *:53: bind: address already in use", True),
         ([{"containerPort": 53}], "listen tcp localhost:8080: bind: address already in use", False),
         ([{"containerPort": 53}], "error: bind on address ('0.0.0.0', 8080): address already in use", False),

@@ -39,6 +39,7 @@ def test_text_in_an_instruction_is_not_taken_for_its_command(world):
 
 @pytest.mark.parametrize("fault", ["selector", "replicas"])
 def test_a_log_line_leads_to_no_change_in_another_namespace(world, fault):
+    world.put("{apiVersion: v1, kind: Namespace, metadata: {name: bank}}")
     metadata = {"name": "pay", "namespace": "bank"}
     spec = {"selector": {"app": "payments"}, "ports": [{"port": 80}]}
     world.put({"apiVersion": "v1", "kind": "Service", "metadata": {**metadata}, "spec": spec})

@@ -96,11 +96,12 @@ def test_the_default_certificate_is_a_warning():
     assert severities(world) == ["warning"]
 
 
-def test_a_change_that_has_not_reached_ready_pods_is_a_warning():
+def test_a_change_that_has_not_reached_ready_pods_is_a_note():
     world = running()
     world.later(60)
     world.put(SECRET % "Yg==")
-    assert severities(world) == severities(running(paused=True)) == ["warning"]
+    assert severities(world) == severities(running(paused=True)) == []
+    assert "Secret db changed" in overview.answer(world.view(), "", lambda: False).notes[0].cause
 
 
 def test_a_failed_pod_that_was_replaced_is_a_warning_for_a_while():

@@ -21,9 +21,10 @@ def broken() -> World:
     world = World()
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world)}
+    reader = {"envFrom": [{"secretRef": {"name": "db"}}]}
     no_secret = waiting("CreateContainerConfigError", 'secret "db" not found')
-    world.put(pod("web-1-a", no_secret, labels=WEB, owner=owner))
-    world.put(pod("migrate", no_secret))
+    world.put(pod("web-1-a", no_secret, container=reader, labels=WEB, owner=owner))
+    world.put(pod("migrate", no_secret, container=reader))
     world.put(SERVICE)
     world.put("{apiVersion: v1, kind: Service, metadata: {name: kube-dns, namespace: kube-system}, spec: {}}")
     for name in ("crash-1", "crash-2"):
@@ -46,7 +47,9 @@ def test_each_problem_has_its_three_parts() -> None:
     secret = overview.answer(broken().view(), "", lambda: False).problems[0]
     assert (secret.severity, secret.object.name, len(secret.findings)) == ("critical", "web", 2)
     assert secret.problem.startswith("Deployment default/web has 0 of")
-    assert secret.cause == "Secret db does not exist in namespace default"
+    assert secret.cause.startswith(
+        "Secret db does not exist in namespace default (see Deployment web: containers[c].envFrom"
+    )
     assert (secret.fix, secret.command) == ("create it, or change the name", "steer edit deployment/web -n default")
 
 

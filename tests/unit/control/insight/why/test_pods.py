@@ -36,8 +36,8 @@ NO_IMAGE = (
         ),
         (crashed(1), "exits with code 1", "logs"),
         (crashed(0, "Completed"), "exits with code 0", "a Job"),
-        (crashed(127), "was not found in its image", "command and args"),
-        (crashed(137, "OOMKilled"), "used more memory than its limit of 64Mi", "raise the memory limit to 128Mi"),
+        (crashed(127), "image=nginx:1.27", "logs"),
+        (crashed(137, "OOMKilled"), "used more memory than its limit of 64Mi", "raise the memory limit"),
         (
             crashed(128, "StartError", 'exec: "serve": executable file not found in $PATH'),
             "not found in $PATH",
@@ -49,7 +49,9 @@ def test_a_container_that_does_not_start_or_stay_says_why(state: dict[str, Any],
     world = World()
     world.put(node())
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: known}, data: {color: red}}")
-    world.put(pod(state=state, container={"resources": {"limits": {"memory": "64Mi"}}}))
+    source = {"configMapKeyRef": {"name": "known" if "known" in cause else "settings", "key": "colour"}}
+    container = {"resources": {"limits": {"memory": "64Mi"}}, "env": [{"name": "A", "valueFrom": source}]}
+    world.put(pod(state=state, container=container))
     answer = world.why("Pod", "web")
     assert answer.state == "wrong"
     assert cause in answer.cause
@@ -75,8 +77,8 @@ def test_an_image_whose_name_is_nearly_right_is_corrected() -> None:
 @pytest.mark.parametrize(
     ("kind", "message", "hint"),
     [
-        ("Readiness", "HTTP probe failed with statuscode: 404", "the probe's path"),
-        ("Readiness", 'Get "http://10.0.0.1:80/": dial tcp 10.0.0.1:80: connect: connection refused', "declares: 8080"),
+        ("Readiness", "HTTP probe failed with statuscode: 404", "404"),
+        ("Readiness", 'Get "http://10.0.0.1:80/": dial tcp 10.0.0.1:80: connect: connection refused', "refused"),
     ],
 )
 def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message: str, hint: str) -> None:
@@ -86,7 +88,8 @@ def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message
     world.event("Pod", "web", "Unhealthy", f"{kind} probe failed: {message}", container="c")
     answer = world.why("Pod", "web")
     assert "the readiness probe of container c (GET /healthz on port 80) fails" in answer.cause
-    assert hint in answer.remedy
+    assert hint in answer.cause
+    assert answer.undecided
 
 
 def test_a_liveness_probe_is_blamed_for_the_restarts_that_it_caused() -> None:
@@ -127,7 +130,7 @@ def test_a_terminating_pod_names_the_container_that_still_runs_and_not_those_tha
 
 def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
     world = World()
-    world.put(pod(state=waiting("ContainerCreating")))
+    world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: prod}}")
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: keys, namespace: prod}}")
     world.event("Pod", "web", "FailedMount", 'MountVolume.SetUp failed for volume "k" : secret "keys" not found')
@@ -169,16 +172,16 @@ def test_an_evicted_pod_says_what_it_did() -> None:
 
 def test_a_pod_just_begun_is_waited_for() -> None:
     world = World()
-    world.put(pod(state=waiting("ContainerCreating")))
+    world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.event("Pod", "web", "Pulling", 'Pulling image "nginx:1.27"', warning=False)
     answer = world.why("Pod", "web")
     assert answer.state == "waiting"
-    assert 'the image of pod web is being pulled: "nginx:1.27"' in answer.cause
+    assert 'is pulling image "nginx:1.27"' in answer.cause
 
 
 def test_a_secret_that_was_created_after_the_failed_mount_is_not_reported_as_missing() -> None:
     world = World()
-    world.put(pod(state=waiting("ContainerCreating")))
+    world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.event("Pod", "web", "FailedMount", 'MountVolume.SetUp failed for volume "k" : secret "keys" not found')
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: keys}}")
     answer = world.why("Pod", "web")
@@ -201,15 +204,11 @@ def test_a_refused_probe_names_the_listening_port_if_the_caller_may_see_it(kind:
     assert "8080" not in texts(world.why("Pod", "web"))
 
 
-def test_a_windows_pod_is_told_to_use_linux() -> None:
-    world = World()
-    world.put(pod(status={"phase": "Failed", "reason": "PodOSNotSupported"}))
-    assert "os.name to linux" in world.why("Pod", "web").answer
-
-
 def test_a_crash_loop_is_explained_while_the_next_container_is_created() -> None:
     world = World()
-    world.put(pod(state=crashed(3) | waiting("ContainerCreating")))
+    world.put(
+        pod(state=crashed(3) | waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}])
+    )
     assert "exits with code 3" in world.why("Pod", "web").cause
     failed = crashed(128, "StartError", 'exec: "/bin/bash": stat /bin/bash: no such file or directory')
     failed["lastState"]["terminated"]["startedAt"] = "1970-01-01T00:00:00Z"

@@ -156,6 +156,7 @@ def test_a_second_family_that_the_pods_lack_does_not_concern_an_ingress_or_hide_
     spec = {"ingressClassName": "steersman", "defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}
     world.put({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "web"}, "spec": spec})
     assert "IPv6" not in world.why("Ingress", "web").answer
+    world.later(60)
     world.put(
         "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: shut}, spec: {podSelector: {}}}"
     )

@@ -78,19 +78,11 @@ def test_a_pending_resize_asks_for_a_new_pod(used: int) -> None:
     assert "FileSystemResizePending" in texts(world.why("Pod", "web"))
 
 
-@pytest.mark.parametrize(
-    ("message", "remedy"),
-    [
-        ('Usage of EmptyDir volume "v" exceeds the limit "1Mi".', "raise that volume's sizeLimit in pod/web"),
-        ("Pod ephemeral local storage usage exceeds the total limit of containers 2Ki.", "raise resources.limits"),
-        ('Container c exceeded its local ephemeral storage limit "1Ki".', "raise resources.limits"),
-        ("The node was low on resource: memory.", "set resource requests"),
-    ],
-)
-def test_an_eviction_names_the_setting_to_change(message: str, remedy: str) -> None:
-    world = World()
-    world.put(pod(status={"phase": "Failed", "reason": "Evicted", "message": message}))
-    assert remedy in world.why("Pod", "web").remedy
+def test_an_eviction_names_the_setting_to_change() -> None:
+    world, message = World(), 'Usage of EmptyDir volume "v" exceeds the limit "1Mi".'
+    volumes = [{"name": "v", "emptyDir": {"sizeLimit": "1Mi"}}]
+    world.put(pod(status={"phase": "Failed", "reason": "Evicted", "message": message}, volumes=volumes))
+    assert "volumes[v].emptyDir.sizeLimit=1Mi" in world.why("Pod", "web").cause
 
 
 @pytest.mark.parametrize(("policy", "remedy"), [("", RESTORE), ("Delete", RESTORE), ("Retain", "steer patch pv v")])
@@ -113,11 +105,11 @@ def test_after_a_drain_the_volume_can_be_moved(others: int) -> None:
     assert "steer volume move --from node-1" in world.why("Node", "node-1").remedy
 
 
-def test_a_deleted_node_is_not_to_be_deleted_again() -> None:
+def test_no_advice_deletes_a_node() -> None:
     world = World()
     world.put(node(ready=False))
     world.put(pod(status={"conditions": [{"type": "Ready", "status": "False", "reason": views.NODE_NOT_READY}]}))
-    assert "steer delete node node-1" in world.why("Pod", "web").remedy
+    assert "steer why node/node-1" in world.why("Pod", "web").remedy
     world.delete("Node", "node-1")
     answer = world.why("Pod", "web")
     assert (answer.cause, "delete node" in answer.remedy) == ("its node node-1 was deleted", False)

@@ -50,15 +50,15 @@ def test_configuration_is_outdated_only_if_the_container_reads_it_once(
     world.later(60)
     world.put(settings(**data))
     answer = world.why("Deployment", "web")
-    assert answer.state == world.why("ConfigMap", "settings").state == ("wrong" if rule else "fine")
+    assert answer.severity == world.why("ConfigMap", "settings").severity == ("info" if rule else "")
     if rule:
         assert answer.cause.startswith("ConfigMap settings changed")
         assert rule in answer.cause
         assert answer.remedy == "restart the pods: steer rollout restart deployment/web -n default"
     else:
-        assert "checked: pod creation" in texts(answer)
+        assert "checked: its status" in texts(answer)
     world.put(settings(a="1", b="1"))
-    assert world.why("Deployment", "web").state == "fine"
+    assert not world.why("Deployment", "web").severity
 
 
 def test_a_killed_child_process_is_found_behind_a_ready_pod() -> None:

@@ -81,7 +81,7 @@ def test_a_url_without_a_route_is_compared_with_the_rules() -> None:
     world.agents.replies[FindRoute] = Routing(has_port=True)
     assert (
         ask(world, "http://shop.example/cart/1").cause
-        == "no path of Ingress shop matches /cart/1 (it has /cart (Exact))"
+        == "no path of Ingress shop matches /cart/1 (it has /cart (Exact)) (see Ingress shop: spec.rules)"
     )
     assert "has the host shpo.example (their hosts: shop.example)" in ask(world, "http://shpo.example").cause
 

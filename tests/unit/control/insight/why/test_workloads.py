@@ -14,7 +14,10 @@ OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
 
 
 def spec(image: str = "nginx", replicas: int = 2, **more: Any) -> dict[str, Any]:
-    template = {"metadata": {"labels": WEB}, "spec": {"containers": [{"name": "c", "image": image}]}}
+    template = {
+        "metadata": {"labels": WEB},
+        "spec": {"containers": [{"name": "c", "image": image}], "serviceAccountName": "robot"},
+    }
     return {"replicas": replicas, "selector": {"matchLabels": WEB}, "template": template, **more}
 
 
@@ -53,33 +56,33 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
     [
         (
             'pods "web-1-a" is forbidden: exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2',
-            "ResourceQuota small in namespace default is exceeded",
-            "steer edit quota/small",
+            "ResourceQuota small: spec.hard",
+            "change ResourceQuota small",
         ),
         (
             'pods "web-1-a" is forbidden: failed quota: small: must specify limits.cpu for: c',
-            "requires limits.cpu for: c",
-            "LimitRange",
+            "must specify limits.cpu for: c",
+            "as the message says",
         ),
         (
             'pods "web-1-a" is forbidden: error looking up service account default/robot: serviceaccount "robot" not found',
-            "service account robot does not exist in namespace default",
+            "ServiceAccount robot does not exist",
             "steer create serviceaccount robot",
         ),
         (
             'admission webhook "check.example.com" denied the request: no latest tags',
-            "the webhook check.example.com denies it: no latest tags",
+            "no latest tags (see ValidatingWebhookConfiguration guard",
             "change the object as the message says",
         ),
         (
             'Internal error occurred: failed calling webhook "check.example.com": failed to call webhook: refused',
             "check.example.com fails because Service guard does not exist in namespace default",
-            "delete validatingwebhookconfiguration/guard",
+            "restore",
         ),
         (
             'pods "a" is forbidden: violates PodSecurity "restricted:latest": runAsNonRoot != true',
-            "enforces the Pod Security level restricted:latest",
-            "securityContext",
+            "Namespace default: metadata.labels",
+            "as the message says",
         ),
         (
             'User "system:serviceaccount:default:robot" cannot create resource "pods" in API group "" in the namespace "default"',
@@ -191,8 +194,8 @@ QUOTA = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: small}, spec: {h
     ("message", "fix"),
     [
         (
-            'error looking up service account default/nope: serviceaccount "nope" not found',
-            "{apiVersion: v1, kind: ServiceAccount, metadata: {name: nope}}",
+            'error looking up service account default/robot: serviceaccount "robot" not found',
+            "{apiVersion: v1, kind: ServiceAccount, metadata: {name: robot}}",
         ),
         ("exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2", QUOTA % 3),
     ],
@@ -206,14 +209,17 @@ def test_a_refusal_whose_cause_is_gone_is_reported_as_fixed(message: str, fix: s
     world.put(fix)
     answer = world.why("Deployment", "web")
     assert (answer.state, answer.remedy) == ("waiting", "the controller will retry")
-    assert "is fixed" in answer.cause
+    assert "Since then, alice" in answer.cause
 
 
 def test_a_webhook_counts_as_removed_only_if_the_caller_can_see_that() -> None:
     world = World()
     deployed(world)
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}
+    world.put({**kind, "metadata": {"name": "guard"}, "webhooks": [{"name": "check", "clientConfig": {}}]})
     world.event("ReplicaSet", "web-1", "FailedCreate", 'admission webhook "check" denied the request: no')
-    assert "the webhook check was removed" in world.why("Deployment", "web").cause
+    world.delete(kind["kind"], "guard")
+    assert "alice deleted MutatingWebhookConfiguration guard" in world.why("Deployment", "web").cause
     world.forbidden = {"mutatingwebhookconfigurations"}
     assert world.why("Deployment", "web").state == "wrong"
 

@@ -1,4 +1,4 @@
-"""Things that run, but badly. `rules.yaml` has a case for each rule, with these keys:
+"""Things that run, but badly. `hazards.yaml` has a case for each rule, with these keys:
 
 given    how a healthy pod, Service and ConfigMap, all named web, differ: the arguments of `cluster`
 ask      the kind to ask about, by default Pod
@@ -13,15 +13,14 @@ import pytest
 import yaml
 
 from control.insight.why import overview
-from control.insight.why.rules import IGNORE, environment, load, routing
+from control.insight.why.hazards import IGNORE
 from steersman._mergepatch import merge_patch
 from steersman.clock import rfc3339
 from steersman_common.inspections import CountBackends, MeasureNode, MeasurePod
 from tests.unit.control.insight.why import world as objects
 from tests.unit.control.insight.why.world import START, World, pod, texts
 
-CASES = yaml.safe_load(Path(__file__).with_name("rules.yaml").read_text())
-RULES = [name for rules in (load.rules, load.node_rules, environment.rules, routing.rules) for name in rules.by_name]
+CASES = yaml.safe_load(Path(__file__).with_name("hazards.yaml").read_text())
 LABELS = {"app": "web", "release": "one"}
 RUNNING = {"state": {"running": {"startedAt": rfc3339(START)}}}
 
@@ -43,7 +42,7 @@ def cluster(*, container=(), service=(), data=(), neighbour=(), load=(), node=()
     return world
 
 
-@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("rule", CASES)
 def test_a_rule_reports_its_case_unless_that_is_harmless_or_intended(rule):
     case = CASES[rule]
     kind = case.get("ask", "Pod")
@@ -53,16 +52,17 @@ def test_a_rule_reports_its_case_unless_that_is_harmless_or_intended(rule):
     assert case["change"] in answer.patch.changes[0] if "change" in case else answer.patch is None
     assert 0 < len(answer.fix.split()) <= 30
     world.change(kind, name, metadata={"annotations": {IGNORE: f"another, {rule}"}})
-    assert world.why(kind, name).state == "fine"
-    assert cluster(**merge_patch(case["given"], case["unless"])).why(kind, name).state == "fine"
+    assert not world.why(kind, name).severity
+    assert not cluster(**merge_patch(case["given"], case["unless"])).why(kind, name).severity
 
 
 def test_the_list_has_failures_before_warnings_and_no_settings_that_are_often_intended() -> None:
-    world = cluster(**CASES["heap-above-limit"]["given"], **CASES["local-node-port"]["given"])
+    world = cluster(**CASES["memory-stall"]["given"], **CASES["local-node-port"]["given"])
     world.put(pod("worker", objects.crashed(1)))
     problems = overview.answer(world.view(), "", lambda: False).problems
     assert [(problem.object.name, problem.severity) for problem in problems] == [
         ("worker", "critical"),
+        ("neighbour", "warning"),
         ("web", "warning"),
     ]
 
@@ -77,7 +77,7 @@ def test_a_host_name_is_shown_only_to_those_who_could_read_it_in_the_pod() -> No
     world = cluster(lookups={"hunter2": 9})
     world.agents.forbidden = {"pods/exec"}
     answer = world.why("Pod", "web")
-    assert answer.severity == "warning"
+    assert "keep failing" in answer.cause
     assert b"hunter2" not in answer.encode()
 
 
@@ -85,8 +85,8 @@ def test_a_host_name_is_shown_only_to_those_who_could_read_it_in_the_pod() -> No
     ("lookups", "subdomain", "cause"),
     [
         ({}, "web", "fails: it exits with an error, and prints nothing"),
-        ({"web.web": 9}, "web", "its own DNS name web.web, which is published only once the pod is ready"),
-        ({"web.web": 9}, "other", "its subdomain is not web"),
+        ({"web.web": 9}, "web", "its own DNS name web.web is published only once the pod is ready"),
+        ({"web.web": 9}, "other", "serviceName, is not web"),
     ],
 )
 def test_a_silent_probe_is_not_blamed_for_a_missing_dns_name(lookups, subdomain, cause):
@@ -95,8 +95,8 @@ def test_a_silent_probe_is_not_blamed_for_a_missing_dns_name(lookups, subdomain,
     world.put(pod("web", RUNNING, labels=LABELS, container=container, subdomain=subdomain))
     world.event("Pod", "web", "Unhealthy", "Readiness probe failed: ", container="c")
     world.later(60)
-    assert world.why("Pod", "web").cause.endswith(cause)
-    assert world.why("Service", "web").cause.endswith(cause)
+    assert cause in world.why("Pod", "web").cause
+    assert cause in world.why("Service", "web").cause
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,11 @@
-# One case for each rule in control/insight/why/rules. test_rules.py describes the format.
+# One case for each rule in control/insight/why/hazards.py. test_hazards.py describes the format.
 memory-near-limit:
   given: {container: {resources: {limits: {memory: 100Mi}}}, load: {memory_bytes: 95, memory_limit: 100}}
   cause: uses 95% of its memory limit of 100Mi
-  change: 100Mi -> 200Mi
   unless: {load: {memory_bytes: 80}}
 cpu-throttled:
   given: {container: {resources: {limits: {cpu: 200m}}}, load: {periods: 600, throttled_periods: 300}}
   cause: throttled in 50% of its recent CPU periods
-  change: 200m -> 400m
   unless: {load: {periods: 20, throttled_periods: 20}}
 memory-stall:
   given: {load: {stalls: {memory: {last_10s: 40, last_60s: 30}}}}
@@ -31,8 +29,7 @@ failed-lookups:
   unless: {lookups: {cache: 2}}
 flapping-readiness:
   given: {container: {readinessProbe: {failureThreshold: 1}}, flaps: 3}
-  cause: made it unready 3 times
-  change: 'failureThreshold: 1 -> 3'
+  cause: became unready 3 times
   unless: {flaps: 2}
 conntrack-full:
   given: {node: {connections: 990, max_connections: 1000}}
@@ -55,7 +52,6 @@ variable-order:
 shell-syntax:
   given: {container: {env: [{name: A, value: a}, {name: B, value: '${A}-db'}]}}
   cause: Kubernetes expands only $(A)
-  change: ${A}-db -> $(A)-db
   unless: {container: {env: [{name: B, value: '${A}-db'}]}}
 heap-above-limit:
   given: {container: {args: [-Xmx1g], resources: {limits: {memory: 1Gi}}}}

@@ -15,7 +15,7 @@ OBJECTS = """
 ---
 {apiVersion: v1, kind: Secret, metadata: {name: db}, data: {echoed: cHcK, clean: cHc=}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {clusterIP: 10.96.0.7}}
+{apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {clusterIP: 10.96.0.7, ports: [port: 80]}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: cache, namespace: data}, spec: {}}
 """
@@ -33,8 +33,11 @@ def password(key: str) -> dict[str, Any]:
 def crashing(log: list[str] | None, container: dict[str, Any]) -> World:
     world = World()
     world.put(OBJECTS)
+    volumes = [
+        volume for volume in VOLUMES for use in container.get("volumeMounts", ()) if use["name"] == volume["name"]
+    ]
     world.put(node())
-    world.put(pod("web", crashed(1), container=container, volumes=VOLUMES))
+    world.put(pod("web", crashed(1), container=container, volumes=volumes, enableServiceLinks=True))
     world.logs = {"web": log} if log is not None else {}
     return world
 
@@ -43,14 +46,14 @@ def crashing(log: list[str] | None, container: dict[str, Any]) -> World:
     ("line", "container", "cause"),
     [
         ("/tmp/x: Read-only file system", {"securityContext": {"readOnlyRootFilesystem": True}}, "readOnlyRootF"),
-        ("chmod: /etc/app/a: Read-only file system", mount("files", "/etc/app"), "like every ConfigMap"),
-        ("open /etc/app/mime.types: no such file", mount("files", "/etc/app"), "hides the image's files"),
-        ("read error: Is a directory", mount("files", "/app.yml", subPath="app.yml"), "app.yml is not a key"),
+        ("chmod: /etc/app/a: Read-only file system", mount("files", "/etc/app"), "mountPath=/etc/app"),
+        ("open /etc/app/mime.types: no such file", mount("files", "/etc/app"), "mountPath=/etc/app"),
+        ("read error: Is a directory", mount("files", "/app.yml", subPath="app.yml"), "subPath=app.yml"),
         ("exec /s/run.sh: no such file or directory", mount("files", "/s"), "Windows line endings"),
         (
             "/key/id: Permission denied",
             mount("key", "/key") | {"securityContext": {"runAsUser": 7}},
-            "defaultMode 0400",
+            "defaultMode",
         ),
         ("password authentication failed", password("echoed"), "ends with a newline"),
     ],
@@ -58,13 +61,14 @@ def crashing(log: list[str] | None, container: dict[str, Any]) -> World:
 def test_the_spec_explains_the_error(line: str, container: dict[str, Any], cause: str) -> None:
     assert cause in crashing([line, "bye"], container).why("Pod", "web").cause
     unconfirmed = crashing([line, "bye"], password("clean")).why("Pod", "web")
-    assert unconfirmed.cause == f'container c exits with code 1 after logging "{line}"'
+    assert unconfirmed.cause.startswith(f'not known. Evidence: container c exits with code 1, after logging "{line}"')
+    assert cause not in unconfirmed.cause
 
 
 @pytest.mark.parametrize(
     ("line", "cause"),
     [
-        ("invalid port 'tcp://10.96.0.7:80'", "Service shop sets the variable SHOP_PORT"),
+        ("invalid port 'tcp://10.96.0.7:80'", "enableServiceLinks=true"),
         ("wget: bad address 'cache'", "Service cache does not exist in namespace default, only in data"),
         ("cannot connect to shop:80", "Service shop is unreachable: it has no selector"),
     ],
@@ -80,19 +84,17 @@ def test_a_secret_is_not_examined_for_a_caller_who_may_not_read_it() -> None:
 
 
 @pytest.mark.parametrize(
-    "line", ["error: lookup failed", "Error: Can't resolve 'fs'", "wget: bad address 'example.com'"]
+    "line",
+    ["error: lookup failed", "Error: Can't resolve 'fs'", "wget: bad address 'example.com'", "bad address 'shop'"],
 )
 def test_a_word_that_is_not_a_service_name_blames_no_service(line: str) -> None:
     assert "Service" not in crashing([line], {}).why("Pod", "web").cause
 
 
-@pytest.mark.parametrize(
-    ("log", "note"), [(["error", *["GET /"] * 9], "does not explain"), (None, "could not be read")]
-)
+@pytest.mark.parametrize(("log", "note"), [(["error", *["GET /"] * 9], "GET /"), (None, "could not be read")])
 def test_an_exit_without_an_error_is_undecided(log: list[str] | None, note: str) -> None:
     answer = crashing(log, {}).why("Pod", "web")
     assert (answer.state, answer.undecided) == ("wrong", True)
-    assert "ruled out" in texts(answer)
     assert note in texts(answer)
     assert answer.remedy.endswith("steer logs web -c c --previous -n default")
 
@@ -124,9 +126,9 @@ def test_a_denial_names_the_binding_that_nearly_allows_it(group: str, role: str,
     assert answer.remedy.endswith(fix) == (home == "other")
 
 
-@pytest.mark.parametrize(("in_pod", "is_cause"), [(None, True), (False, True), (True, False)])
-def test_a_missing_token_is_traced_to_the_pod_or_its_account(in_pod: bool | None, is_cause: bool) -> None:
+@pytest.mark.parametrize("in_pod", [None, False])
+def test_a_missing_token_is_traced_to_the_pod_or_its_account(in_pod: bool | None) -> None:
     world = crashing(["open /var/run/secrets/kubernetes.io/serviceaccount/token: no such file"], {})
     world.put("{apiVersion: v1, kind: ServiceAccount, metadata: {name: app}, automountServiceAccountToken: false}")
     world.put(pod("web", crashed(1), serviceAccountName="app", automountServiceAccountToken=in_pod))
-    assert ("automountServiceAccountToken is false" in world.why("Pod", "web").cause) == is_cause
+    assert "automountServiceAccountToken=false" in world.why("Pod", "web").cause

@@ -1,0 +1,113 @@
+"""Finds the last error in a container's log, and the settings that an error mentions.
+
+A setting that is found here is evidence, and never a cause.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any, Final
+
+from control.insight.why import graph, spelling
+from control.insight.why.explanation import Field
+from control.insight.why.view import View
+from steersman.types import Pod
+
+MAX_QUOTE_LENGTH: Final = 160  # characters
+MAX_LINE_LENGTH: Final = 2048  # characters of a line that are examined
+RECENT_LINES: Final = 8  # only the last lines are searched, because the program survived any earlier error
+MAX_SETTINGS: Final = 3
+_ERROR: Final = re.compile(
+    r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
+    r"not (?:found|set|permitted|exist)|no such|missing|required|unknown|unrecognized|timed? ?out|read-only|in use|"
+    r"bad address|no space|not known|ENOTFOUND|too many|is a directory|unauthorized",
+    re.IGNORECASE,
+)
+_STACK_FRAME: Final = re.compile(r"\s+(?:at |File |from |/)|\s*(?:goroutine |Traceback )")
+_COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
+_WORD: Final = re.compile(r"\w[\w.-]*")
+_LITERAL: Final = re.compile(r"""['"`][^'"`\s]{1,253}['"`]""")
+# Fields whose values say nothing about a fault, although errors repeat them.
+_NOISE: Final = re.compile(
+    r"\.(?:name|secretName|protocol|nodeName|hostname|serviceAccount)$|eriodSeconds$|kube-api-access"
+)
+# The fields that govern each class of a system's errors: phrases of the error, and parts of "path=value" in lower case.
+GOVERNING: Final = {
+    "read-only file|erofs": "readonlyrootfilesystem=true|.readonly=true",
+    "permission denied|eacces|not permitted": "runasuser|runasgroup|fsgroup|mode=|capabilities|seccomp",
+    "no such file|not found|enoent|a directory|nonexistent|404": "mountpath|subpath|workingdir|.items[",
+    "bad address|resolv|no such host|not known|enotfound": "dnspolicy=default|dnspolicy=none|dnsconfig|hostnetwork=true",
+    "refused|timed out|unreachable|no route|in use": "port]|port=|host]|host=|url]|url=|addr|hostaliases|hostnetwork=true",
+    "auth|password|credential|login|401": "pass|token]|token=|user]|user=|username|secretkeyref.key",
+    "serviceaccount|service token|forbidden": "automountserviceaccounttoken=false|serviceaccountname",
+    "timed out after|deadline exceeded": "timeoutseconds",
+    "no space": "sizelimit|storage=",
+    "tcp://": "enableservicelinks=true",
+}
+
+
+def last_error(lines: Sequence[str]) -> str:
+    """The last line that reports an error, or "". A long line keeps both ends, because a cause often comes last.
+
+    >>> last_error(["Error: no such table", "    at Object.fail (db.js:1)", "bye"])
+    'Error: no such table'
+    """
+    half = MAX_LINE_LENGTH // 2
+    short = (line if len(line) <= 2 * half else f"{line[:half]} … {line[-half:]}" for line in reversed(lines))
+    plain = (_COLOUR.sub("", line) for line in short)
+    recent = [line.strip() for line in plain if line.strip() and not _STACK_FRAME.match(line)][:RECENT_LINES]
+    return next(filter(_ERROR.search, recent), "")
+
+
+def quoted(line: str) -> str:
+    """A log line, short enough for a sentence."""
+    return f'"{line}"' if len(line) <= MAX_QUOTE_LENGTH else f'"{line[:MAX_QUOTE_LENGTH]}…"'
+
+
+def words(text: object) -> set[str]:
+    """The names and numbers in a text."""
+    return {word.rstrip(".-") for word in _WORD.findall(str(text)[: graph.MAX_TEXT]) if len(word) > 1}
+
+
+def inputs(view: View, pod: Pod) -> Iterator[tuple[Field, Any]]:
+    """Yield the values in a pod's spec, and in the ConfigMaps, Secrets and account that it uses."""
+    own = graph.key(view, "Pod", pod.namespace, pod.name)
+    for path, value in graph.settings(view, own).items():
+        if not isinstance(value, dict | list):
+            yield Field(path.removeprefix("spec.")), value
+    for target, entry in dict.fromkeys((use.target, use.source.get("key")) for use in graph.uses(view, own)):
+        if target.resource.kind in ("ConfigMap", "Secret", "ServiceAccount") and target.name != "kube-root-ca.crt":
+            for path, value in graph.settings(view, target).items():
+                if not isinstance(value, dict | list) and entry in (None, _name(path)):
+                    yield Field(path, target.resource.kind, target.name), value
+
+
+def _name(path: str) -> str:
+    """The name under which a program sees a variable or a key."""
+    return path[5:].rstrip("]") if path.startswith("data") else path.partition(".env[")[2].partition("]")[0]
+
+
+def mentioned(view: View, pod: Pod, error: str) -> list[Field]:
+    """Return the settings of a pod that best match an error, by their values, their names and the error's class."""
+    said = words(error[:MAX_LINE_LENGTH])
+    literals = words(_LITERAL.findall(error)) | {word for word in said if not word.isalpha()}
+    classes = (parts for phrases, parts in GOVERNING.items() if any(map(error.lower().count, phrases.split("|"))))
+    governing = [part for parts in classes for part in parts.split("|")]
+    scores: dict[Field, int] = {}
+    for field, value in islice(inputs(view, pod), graph.MAX_FIELDS):
+        if _NOISE.search(field.path) or (field.path.endswith("Mode") and value == 0o644):
+            continue
+        own, name = words(value), _name(field.path)
+        is_whole = bool(own) and own <= said and str(value) in error and value not in ("sh", "/bin/sh", "bash")
+        is_near = any(
+            spelling.is_similar(name, word) for word in said if len(name) > 2 and abs(len(word) - len(name)) < 2
+        )
+        leaf = field.path.rpartition(".")[2]
+        is_governing = any(part in f"{field.path}={value}"[: len(field.path) + 8].lower() for part in governing)
+        score = 3 * sum((is_whole, is_near or (leaf in said and not leaf.islower()), is_governing))
+        score += bool(own & literals) * (2 if ".command[" in field.path else 4)  # a script repeats its own errors
+        if score:
+            scores[field] = score
+    return sorted(scores, key=lambda field: -scores[field])[:MAX_SETTINGS]

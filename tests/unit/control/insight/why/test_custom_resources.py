@@ -1,0 +1,46 @@
+"""Custom resources are explained by their conditions and by what they own."""
+
+import pytest
+
+from tests.unit.control.api.customresources.test_serving import cluster, cron_tab, definition  # noqa: F401 - a fixture
+
+ANYTHING = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+
+
+@pytest.fixture
+async def client(cluster):  # noqa: F811
+    await cluster.define(definition(schema=ANYTHING, subresources={}, selectableFields=[]))
+    return cluster.client
+
+
+def reports(kind, status, reason="", message=""):
+    return {"conditions": [{"type": kind, "status": status, "reason": reason, "message": message}]}
+
+
+@pytest.mark.parametrize(
+    ("status", "state"),
+    [
+        (reports("Ready", "False", "ProvisioningFailed"), "wrong"),
+        (reports("Degraded", "True"), "wrong"),
+        ({"phase": "Failed"}, "wrong"),
+        (reports("Ready", "False", "Suspended"), "fine"),
+        (reports("Progressing", "False"), "fine"),
+        ({"conditions": 3, "phase": []}, "fine"),
+        ("text", "fine"),
+    ],
+)
+async def test_only_a_reported_failure_is_listed(client, status, state):
+    await client.create(cron_tab() | {"status": status})
+    assert (await client.problems("default")).state == state
+
+
+async def test_the_deepest_failure_is_the_cause_and_is_listed_once(client):
+    parent = await client.create(
+        cron_tab() | {"status": reports("Ready", "False", "Waiting", "not all parts are ready")}
+    )
+    child = cron_tab("b", version="99") | {"status": reports("Ready", "False", "Invalid", "no version 99")}
+    owner = {"apiVersion": parent["apiVersion"], "kind": "CronTab", "name": "a", "uid": parent["metadata"]["uid"]}
+    child["metadata"]["ownerReferences"] = [owner]
+    await client.create(child)
+    assert "no version 99 (see CronTab b: spec.version=99)" in (await client.why("crontabs", "a")).cause
+    assert [problem.object.name for problem in (await client.problems("default")).problems] == ["b"]
