@@ -27,6 +27,10 @@ class SavedLibraryFinder:
 
 def install() -> None:
     sys.executable = f"{sys.prefix}/bin/python3"  # each child process chooses its Python again
-    if sys.base_prefix != SAVED and SAVED_LIBRARY not in sys.path:
+    if sys.base_prefix == SAVED:  # the loader has read this variable, and other programs must not inherit our part
+        ours = f"{sys.prefix}/host-python:{SAVED}/lib"
+        if original := os.environ.pop("LD_LIBRARY_PATH", "").removeprefix(ours).removeprefix(":"):
+            os.environ["LD_LIBRARY_PATH"] = original
+    elif SAVED_LIBRARY not in sys.path:
         sys.path.append(SAVED_LIBRARY)  # a PythonPolicy may read only this path's directories
         sys.meta_path.insert(sys.meta_path.index(PathFinder), SavedLibraryFinder)  # type: ignore[arg-type]

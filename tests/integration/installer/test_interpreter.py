@@ -91,6 +91,7 @@ def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     mapped = evaluate(directory, "open('/proc/self/maps').read()")
     assert "saved-python/lib/libffi" in mapped
     assert "saved-python/lib/libssl" not in mapped
+    assert "saved-python" not in evaluate(directory, "__import__('subprocess').getoutput('env')")
 
 
 def test_a_failed_copy_is_reported_and_can_be_repeated(host, usr, monkeypatch):
