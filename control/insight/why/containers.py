@@ -175,7 +175,7 @@ class _Container:
 
     def _restarted(self, last: ContainerStateTerminated) -> str:
         return (
-            f"is running, but restarted {several(self.status.restart_count, 'time')}, most recently "
+            f"was restarted {several(self.status.restart_count, 'time')}, most recently "
             f"{self.view.age(last.finished_at)} ago,"
         )
 

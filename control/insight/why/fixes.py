@@ -71,6 +71,12 @@ def fix_container(text: str, workload: str, pod: Pod, container: Container, **fi
     return Fix(text, workload, {group: [{"name": container.name, **fields}]}, pod, namespace=pod.namespace)
 
 
+def scale_up(workload: str, namespace: str) -> Fix:
+    return Fix(
+        "scale it up", workload, namespace=namespace, command=shell_command("steer scale {} --replicas 1", workload)
+    )
+
+
 def reworded(remedy: Remedy, template: str) -> Remedy:
     """Put a remedy's text into a template, at "{}"."""
     return template.format(remedy) if isinstance(remedy, str) else replace(remedy, text=template.format(remedy.text))

@@ -100,7 +100,7 @@ def of_port(
     backends = [pod for pod in pods if target_port(pod, port)]
     if not backends:
         protocol = f" for {port.protocol}" if any(entry.name == target for entry in declared) else ""
-        cause = f"its targetPort {target} is not a named port of its pods{protocol} (they declare {names})"
+        cause = f"Service {service.name}'s targetPort {target} is not a named port of its pods{protocol} (they declare {names})"
         return Explanation(
             grade=Grade.WRONG,
             state=state,
@@ -126,21 +126,25 @@ def of_port(
         pod, problem = faults[0]
         sockets = next(reply for other, reply in answered if other is pod)
         in_all = len(faults) == len(answered)
+        # If the pod declares the port, its program may be down, and the open ports may be a sidecar's.
+        is_down = not sockets.listening or (
+            len(pod.spec.containers) > 1 and target_port(pod, port) in (entry.container_port for entry in declared)
+        )
         return Explanation(
             grade=Grade.WRONG,
             state=state if in_all else f"fails for {len(faults)} of {several(len(answered), 'checked pod')}",
-            cause=f"its port {port.port} routes to port {target}, and pod {pod.name} {problem.text}",
+            cause=f"Service {service.name}'s port {port.port} routes to port {target}, and pod {pod.name} {problem.text}",
             remedy=problem.remedy
             or (
                 _retarget(service, port, {entry for _, reply in answered for entry in open_ports(reply)})
-                if in_all
+                if in_all and not is_down
                 else advise("check its log", "steer logs {}", pod.name, namespace=pod.namespace)
             ),
             findings=(*(Finding(text=f"pod {pod.name} {problem.text}") for pod, problem in faults[1:]), *findings),
             pod=pod,
             fields=() if problem.remedy else fields,
             error=addresses(sockets),
-            is_symptom=not sockets.listening,
+            is_symptom=is_down and not problem.remedy,
             origin=label("pod", pod.name) if problem.remedy or not in_all else "",  # otherwise the Service is at fault
         )
     if answered:
@@ -150,7 +154,7 @@ def of_port(
         return Explanation(
             grade=Grade.WAITING,
             state="is probably unreachable",
-            cause=f"its port {port.port} routes to port {target}, but its pods declare {names}",
+            cause=f"Service {service.name}'s port {port.port} routes to port {target}, but its pods declare {names}",
             remedy=fix_spec(f"if nothing listens on {target}, fix targetPort", service),
             findings=tuple(findings),
             undecided=True,

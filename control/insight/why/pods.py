@@ -269,7 +269,7 @@ def worst_of_ready(view: View, pods: Sequence[Pod], state: str) -> Explanation |
     problem = _most_severe(view, ready, Grade.PAST)
     if problem is None:
         return None
-    return problem.behind(f"{state}, but a pod {problem.state.removeprefix('is running, but ')}")
+    return problem.behind(f"{state}, but a pod {problem.state}")
 
 
 def _most_severe(view: View, pods: Sequence[Pod], mildest: Grade) -> Explanation | None:

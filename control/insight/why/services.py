@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
@@ -12,8 +11,19 @@ from msgspec.structs import replace
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpointslice import MANAGED_BY_LABEL
 from control.insight.why import connections, listeners, loadbalancers, podnetwork, pods, spelling
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, symptom, wrong
-from control.insight.why.fixes import advise, fix_spec
+from control.insight.why.explanation import (
+    Explanation,
+    Field,
+    Grade,
+    by_severity,
+    label,
+    listed,
+    note,
+    several,
+    symptom,
+    wrong,
+)
+from control.insight.why.fixes import advise, fix_spec, scale_up
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -188,16 +198,10 @@ def _of_ready_pods(view: View, ready: Sequence[Pod], state: str) -> Iterator[Exp
             yield dataclasses.replace(
                 verdicts[0],
                 state=f"{state} through Service {service.name}",
-                cause=_naming(service, verdicts[0].cause),
                 origin=verdicts[0].origin or label("service", service.name),
             )
             return
     yield from listeners.of_declared_ports(view, ready, state)
-
-
-def _naming(service: Service, cause: str) -> str:
-    """Reword a Service's cause for the answer about another object."""
-    return re.sub(r"^its (?=port |targetPort |selector )", f"Service {service.name}'s ", cause)
 
 
 def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]) -> Explanation:
@@ -265,7 +269,7 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                 name = workload["metadata"]["name"]
                 target, subject = label(kind, name), f"{kind} {name}, which creates the pods with the labels {text},"
                 if workload["spec"].get("replicas") == 0:
-                    remedy = advise("scale it up", "steer scale {} --replicas 1", target, namespace=service.namespace)
+                    remedy = scale_up(target, service.namespace)
                     return note(UNREACHABLE, f"{subject} is scaled to 0", remedy, Field("spec.replicas", kind, name))
                 remedy = advise("find out why", "steer why {}", target, namespace=service.namespace)
                 idle = symptom(UNREACHABLE, f"{subject} has no running pods", remedy)
@@ -341,7 +345,4 @@ def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Ex
     if service.spec.type == "LoadBalancer":  # this traffic bypasses the load balancer
         service = replace(service, spec=replace(service.spec, type="ClusterIP"))
     service = replace(service, spec=replace(service.spec, ip_families=service.spec.ip_families[:1]))  # as proxies do
-    problem = next(
-        (explanation for explanation in examine(view, service, port) if explanation.grade < Grade.PAST), None
-    )
-    return problem and dataclasses.replace(problem, cause=_naming(service, problem.cause))
+    return next((fault for fault in by_severity(examine(view, service, port)) if fault.grade < Grade.PAST), None)

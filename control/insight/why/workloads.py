@@ -18,7 +18,7 @@ from control.insight.why.explanation import (
     several,
     warnings,
 )
-from control.insight.why.fixes import Fix, advise, fix_spec
+from control.insight.why.fixes import Fix, advise, fix_spec, scale_up
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.selectors import Selector, from_label_selector, from_labels
@@ -61,7 +61,9 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
             Field("spec.paused", workload.KIND, workload.name),
         )
     if not desired:
-        yield _scaled_to_zero(workload)
+        field = Field("spec.replicas", workload.KIND, workload.name)
+        idle = note("runs no pods", "it is scaled to 0", scale_up(target, workload.namespace), field)
+        yield replace(idle, grade=Grade.PAST)
         return
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
         yield absent.behind(state)
@@ -164,21 +166,6 @@ def _on_delete(pod: Pod, count: int) -> Explanation:
         f"keeps {several(count, 'pod')} at the old template",
         "its updateStrategy is OnDelete",
         advise("delete the pods one at a time", "steer delete pod {}", pod.name, namespace=pod.namespace),
-    )
-
-
-def _scaled_to_zero(workload: Replicated) -> Explanation:
-    return Explanation(
-        grade=Grade.PAST,
-        state="runs no pods",
-        cause="it is scaled to 0",
-        remedy=advise(
-            "scale it up",
-            "steer scale {} --replicas 1",
-            label(workload.KIND, workload.name),
-            namespace=workload.namespace,
-        ),
-        fields=(Field("spec.replicas", workload.KIND, workload.name),),
     )
 
 

@@ -134,7 +134,7 @@ def test_why_follows_a_url_only_for_its_owner(owner: Team, other: Team) -> None:
     eventually(
         lambda: "routed by Ingress shop to Service web, and returns 200" in why(owner, url), "the URL is followed"
     )
-    assert "returns 404 because the application" in why(owner, f"{url}missing")
+    assert "has nothing at /missing" in why(owner, f"{url}missing")
     unknown = f"http://nobody.{host_of(owner)}/"
     for namespace in (other.namespace, owner.namespace):
         answer, about_nothing = (json.loads(why(other, "-n", namespace, asked)) for asked in (url, unknown))

@@ -51,7 +51,7 @@ def test_a_log_line_leads_to_no_change_in_another_namespace(world, fault):
     answer = after_logging(world, "error: connection to pay.bank.svc refused")
     assert "owners of namespace bank" in answer.fix
     assert answer.patch is None
-    assert answer.command in ("", "steer why service/pay -n bank")
+    assert answer.command in ("steer why deployment/pay -n bank", "steer why service/pay -n bank")
 
 
 @pytest.mark.parametrize(

@@ -54,8 +54,8 @@ def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
 @pytest.mark.parametrize(
     ("target", "socket", "cause"),
     [
-        ("http", None, "its targetPort http is not a named port of its pods (they declare web=8080)"),
-        (80, None, "its port 80 routes to port 80, but its pods declare web=8080"),
+        ("http", None, "targetPort http is not a named port of its pods (they declare web=8080)"),
+        (80, None, "port 80 routes to port 80, but its pods declare web=8080"),
         (
             80,
             Socket("TCP", "::", 8080),

@@ -83,7 +83,10 @@ def test_a_url_without_a_route_is_compared_with_the_rules() -> None:
         ask(world, "http://shop.example/cart/1").cause
         == "no path of Ingress shop matches /cart/1 (it has /cart (Exact)) (see Ingress shop: spec.rules)"
     )
-    assert "has the host shpo.example (their hosts: shop.example)" in ask(world, "http://shpo.example").cause
+    assert (
+        "has the host shpo.example (the closest hosts: shop.example in Ingress shop)"
+        in ask(world, "http://shpo.example").cause
+    )
 
 
 def test_a_route_that_the_caller_may_not_read_looks_like_none() -> None:
