@@ -14,6 +14,10 @@ from steersman_common import foreign, nodebalancer, podsources, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
 
+DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
+FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
+OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
+
 
 class Default(NamedTuple):
     """An annotation that clusters have if version `since` or a newer one created them.
@@ -54,6 +58,20 @@ DEFAULTS: Final = {
         "true",
         "Nodes drop a pod's packets unless they have the pod's own source address",
         "a pod can forge its source address, and so pass NetworkPolicies",
+    ),
+    "apparmor-profile": Default(
+        "0.5.0",
+        DEFAULT_APPARMOR,
+        "true",
+        "On nodes with AppArmor, a container that names no profile gets RuntimeDefault",
+        "a host's AppArmor profiles apply to programs with the same path in pods, such as /usr/sbin/mysqld",
+    ),
+    "open-files-limit": Default(
+        "0.5.0",
+        FIXED_OPEN_FILES,
+        "true",
+        f"Containers can open {OPEN_FILES:,} files, or as many as containerd's hard limit allows",
+        "containers inherit containerd's limit on open files, which a host's update can change to 1,024 or a billion",
     ),
     "volume-trash": Default(
         "0.4.0",

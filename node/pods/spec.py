@@ -23,6 +23,7 @@ from steersman.types.core import (
     SELinuxOptions,
 )
 from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, options_of
+from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES
 
 
 def key_of(pod: Pod, container: str, attempt: int) -> rt.ContainerKey:
@@ -46,6 +47,12 @@ def options_for(pod: Pod, container: Container) -> ContainerOptions:
         return options_of(pod) if any(regular.name == container.name for regular in pod.spec.containers) else NO_OPTIONS
     except ValueError as error:
         raise ConfigError(str(error)) from None
+
+
+def _has_default(host: PodHost, annotation: str) -> bool:
+    """Whether the cluster has one of the defaults that only new clusters get."""
+    system = host.assignments.objects["Namespace"].get("kube-system")
+    return system is not None and system.metadata.annotations.get(annotation) == "true"
 
 
 def container_spec(
@@ -83,7 +90,13 @@ def container_spec(
         working_dir=container.working_dir,
         mounts=(*mounts, *_own_files(host, container, key)),
         resources=resources(pod, container, host.node.memory_bytes),
-        security=security(pod, container, confine_by_default=host.cluster.confine_by_default),
+        security=security(
+            pod,
+            container,
+            confine_by_default=host.cluster.confine_by_default,
+            apparmor_by_default=_has_default(host, DEFAULT_APPARMOR),
+        ),
+        open_files=OPEN_FILES if _has_default(host, FIXED_OPEN_FILES) else 0,
         stdin=container.stdin,
         stdin_once=container.stdin_once,
         tty=container.tty,
@@ -150,10 +163,13 @@ def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> lis
     return mounts
 
 
-def security(pod: Pod, container: Container, *, confine_by_default: bool = False) -> rt.Security:
+def security(
+    pod: Pod, container: Container, *, confine_by_default: bool = False, apparmor_by_default: bool = False
+) -> rt.Security:
     """Merge the pod's and the container's security contexts. The container's settings take precedence.
 
-    With `confine_by_default`, unset seccomp and AppArmor profiles are RuntimeDefault.
+    With `confine_by_default`, unset seccomp and AppArmor profiles are RuntimeDefault. `apparmor_by_default` does that
+    for AppArmor only.
     """
     pod_context, context = (
         pod.spec.security_context or PodSecurityContext(),
@@ -162,7 +178,8 @@ def security(pod: Pod, container: Container, *, confine_by_default: bool = False
     capabilities = context.capabilities or Capabilities()
     default = "RuntimeDefault" if confine_by_default else "Unconfined"
     seccomp = context.seccomp_profile or pod_context.seccomp_profile or SeccompProfile(default)
-    apparmor = context.app_armor_profile or pod_context.app_armor_profile or AppArmorProfile(default)
+    default_apparmor = AppArmorProfile("RuntimeDefault" if apparmor_by_default else default)
+    apparmor = context.app_armor_profile or pod_context.app_armor_profile or default_apparmor
     options = context.se_linux_options or pod_context.se_linux_options or SELinuxOptions()
     label = (options.user, options.role, options.type, options.level)
     return rt.Security(

@@ -274,6 +274,7 @@ class ContainerSpec:
     fill: tuple[str, ...] = ()  # destinations of mounts that get the image's files if they are empty
     cdi_devices: tuple[str, ...] = ()  # qualified names, such as nvidia.com/gpu=0
     annotations: tuple[tuple[str, str], ...] = ()  # for the OCI runtime and its hooks
+    open_files: int = 0  # the soft and hard limit, as far as the host allows; 0 inherits the limits of containerd
 
     @property
     def image_volumes(self) -> list[str]:

@@ -134,6 +134,8 @@ def _security(service: Document, notes: Notes) -> Document:
                 context["allowPrivilegeEscalation"] = False
             case ["seccomp", "unconfined"]:
                 context["seccompProfile"] = {"type": "Unconfined"}
+            case ["apparmor", "unconfined"]:
+                context["appArmorProfile"] = {"type": "Unconfined"}
             case _:
                 notes.leave_out(f"{option!r} is not supported", "security_opt")
     return context

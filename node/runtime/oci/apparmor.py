@@ -52,7 +52,8 @@ profile {DEFAULT_PROFILE} flags=(attach_disconnected,mediate_deleted) {{
 def is_enabled() -> bool:
     """Whether the kernel enforces AppArmor, and lets this host manage its profiles."""
     try:
-        return ENABLED.read_text().startswith("Y") and LOADED_PROFILES.exists()
+        with LOADED_PROFILES.open("rb"):  # a container may see this file without being allowed to open it
+            return ENABLED.read_text().startswith("Y")
     except OSError:
         return False
 

@@ -80,13 +80,14 @@ class HostLimits:
     swap: bool = False  # whether the kernel can bound how much containers swap
     memory_controller: bool = True
     thermal_paths: tuple[str, ...] = ()  # masked in addition to MASKED_PATHS
+    open_files: int = 1 << 30  # containerd's hard limit
 
 
 def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostLimits:
     """Read the limits of containerd's process, or of this process if containerd's pid is unknown.
 
     runc inherits these limits from containerd. It cannot grant a capability that containerd lacks. Without
-    CAP_SYS_RESOURCE, it cannot set an oom_score_adj below containerd's.
+    CAP_SYS_RESOURCE, it cannot set an oom_score_adj below containerd's, or raise a hard limit.
     """
     process = Path("/proc") / str(containerd or "self")
     status = (process / "status").read_text(encoding="utf-8")
@@ -95,7 +96,10 @@ def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostL
     lowest = -1000 if "CAP_SYS_RESOURCE" in effective else int((process / "oom_score_adj").read_text())
     trees = cgroups.Cgroups()
     thermal_paths = tuple(sorted(map(str, CPU_DIRECTORY.glob("cpu[0-9]*/thermal_throttle"))))
-    return HostLimits(cgroup_parent, effective, lowest, trees.version, trees.swap, trees.memory, thermal_paths)
+    _soft, hard = (process / "limits").read_text(encoding="utf-8").partition("Max open files")[2].split()[:2]
+    return HostLimits(
+        cgroup_parent, effective, lowest, trees.version, trees.swap, trees.memory, thermal_paths, int(hard)
+    )
 
 
 def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
@@ -178,6 +182,7 @@ def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]
     granted = sorted(capabilities(spec.security, host))
     # A non-root user gets the capabilities only in the bounding set, where set-user-ID programs need them.
     effective = granted if user.uid == 0 else []
+    open_files = min(spec.open_files, host.open_files)
     return {
         "terminal": spec.tty,
         "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)},
@@ -187,6 +192,7 @@ def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]
         "capabilities": {"bounding": granted, "effective": effective, "permitted": effective},
         "noNewPrivileges": not (spec.security.allow_privilege_escalation or spec.security.privileged),
         "oomScoreAdj": max(spec.resources.oom_score_adj, host.lowest_oom_score_adj),
+        **({"rlimits": [{"type": "RLIMIT_NOFILE", "soft": open_files, "hard": open_files}]} if open_files else {}),
     }
 
 

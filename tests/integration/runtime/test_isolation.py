@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import resource
 from pathlib import Path
 
 import pytest
@@ -197,3 +198,10 @@ async def test_a_sysctl_that_the_kernel_refuses_fails_every_attempt(bench, user_
     for _ in range(2):
         with pytest.raises(RuntimeFailure, match="ip_forward to 'x'"):
             await bench.runtime.create_sandbox(spec)
+
+
+async def test_a_container_gets_its_limit_on_open_files_as_far_as_the_host_allows(bench):
+    show = ("sh", "-c", "ulimit -Sn; ulimit -Hn")
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    assert (await bench.output_of(*show, open_files=2000)).split() == ["2000"] * 2
+    assert (await bench.output_of(*show, open_files=1 << 31)).split() == [str(hard)] * 2

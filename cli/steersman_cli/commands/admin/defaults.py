@@ -9,6 +9,7 @@ import click
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
+from steersman.types.core import SecurityContext
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman.version import VERSION
 from steersman_cli.framework.output import format_option, print_json, print_line
@@ -100,12 +101,42 @@ async def _forecast_sources(client: AsyncClient) -> list[str]:
     ]
 
 
+def _loses_to_apparmor(pod: Pod) -> bool:
+    """Whether a container that names no profile can mount, or reach the host's processes."""
+    if pod.spec.security_context and pod.spec.security_context.app_armor_profile:
+        return False
+    contexts = (
+        each.security_context or SecurityContext() for each in (*pod.spec.init_containers, *pod.spec.containers)
+    )
+    return any(
+        pod.spec.host_pid
+        or (context.capabilities and {"SYS_ADMIN", "CAP_SYS_ADMIN", "ALL"} & {*context.capabilities.add})
+        for context in contexts
+        if not (context.privileged or context.app_armor_profile)
+    )
+
+
+async def _forecast_apparmor(client: AsyncClient) -> list[str]:
+    return [
+        f"pod/{pod.name} -n {pod.namespace} could no longer mount, or signal and trace the host's processes. "
+        "If it needs to, first set its appArmorProfile to Unconfined"
+        for pod in await client.list(Pod)
+        if _loses_to_apparmor(pod) and not pod.finished
+    ]
+
+
+async def _forecast_open_files(_client: AsyncClient) -> list[str]:
+    return ["Each container gets the limit when it next starts."]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
     "load-balancer-on-nodes": _forecast_load_balancers,
     "image-quota": _forecast_image_quota,
     "source-address-check": _forecast_sources,
+    "apparmor-profile": _forecast_apparmor,
+    "open-files-limit": _forecast_open_files,
     "volume-trash": _forecast_trash,
 }
 

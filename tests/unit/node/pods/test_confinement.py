@@ -10,8 +10,10 @@ import pytest
 
 from node.pods.spec import security
 from node.runtime.oci import apparmor, selinux
+from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
+from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES
 from tests.unit.node import sabotage
 
 LOCALHOST = {"type": "Localhost", "localhostProfile": "own"}
@@ -38,6 +40,23 @@ def test_the_default_profiles_apply_only_where_none_is_named(
     decoded = Pod.from_dict(pod(securityContext=context(of_pod), containers=[container]))
     merged = security(decoded, decoded.spec.containers[0], confine_by_default=by_default)
     assert (merged.seccomp, merged.apparmor) == (expected, expected)
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, ("Unconfined", 0)),
+        ({DEFAULT_APPARMOR: "true", FIXED_OPEN_FILES: "false"}, ("RuntimeDefault", 0)),
+        ({DEFAULT_APPARMOR: "false", FIXED_OPEN_FILES: "true"}, ("Unconfined", 1048576)),
+    ],
+)
+async def test_an_older_cluster_gets_only_the_defaults_that_it_adopts(
+    node: Any, pod: Any, settings: Any, expected: Any
+) -> None:
+    node.host.assignments.objects["Namespace"]["kube-system"] = Namespace(metadata=ObjectMeta(annotations=settings))
+    await node.start(pod())
+    (spec,) = node.host.runtime.specs.values()
+    assert (spec.security.apparmor, spec.open_files, spec.security.seccomp) == (*expected, "Unconfined")
 
 
 async def test_an_agent_learns_the_default_from_the_cluster_and_keeps_it_over_a_restart(tmp_path: Path) -> None:

@@ -108,3 +108,15 @@ async def test_doctor_warns_until_a_default_is_adopted_or_declined_and_the_forec
     (row,) = (row for row in (await review(client, ("source-address-check",)))["defaults"] if row["adopted"])
     assert [effect.split()[0] for effect in row["forecast"]] == ["pod/vpn"]
     assert "source-address-check" not in str(await doctor._defaults(client))
+
+
+async def test_the_forecast_names_the_pods_that_apparmor_would_restrict():
+    client = await cluster({CREATED_BY_VERSION: "0.4.0"})
+    await client.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
+    mounts = {"capabilities": {"add": ["SYS_ADMIN"]}}
+    exempt = {"named": mounts | {"appArmorProfile": {"type": "Unconfined"}}, "root": mounts | {"privileged": True}}
+    for name, context in {"fuse": mounts, "web": {}, **exempt}.items():
+        spec = {"containers": [{"name": "c", "image": "i", "securityContext": context}]}
+        await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    (row,) = (row for row in (await review(client))["defaults"] if row["name"] == "apparmor-profile")
+    assert [effect.split()[0] for effect in row["forecast"]] == ["pod/fuse"]
