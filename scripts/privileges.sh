@@ -1,5 +1,12 @@
 # Sourced by quickstart and scripts/setup, which a user may start with or without sudo.
 
+# Fails where even root lacks CAP_SYS_ADMIN (21) or CAP_NET_ADMIN (12), as in a container without --privileged.
+root_is_privileged() {
+  local bounding_set
+  bounding_set=$(sed -n 's/^CapBnd:[[:space:]]*/0x/p' /proc/self/status 2>/dev/null)
+  [ -z "$bounding_set" ] || ((bounding_set >> 21 & bounding_set >> 12 & 1))
+}
+
 # Run a command as root. sudo would drop the PATH and the variables that downloads and labs depend on.
 as_root() {
   if [ "$(id -u)" = 0 ]; then "$@"; return; fi

@@ -11,11 +11,12 @@ from collections import defaultdict
 from pathlib import Path
 
 from tests.check import changed
-from tests.check.parts import LINT, NAMES, PARTS, ROOT
+from tests.check.parts import LINT, NAMES, NEEDS_PRIVILEGES, PARTIAL, PARTS, ROOT, is_privileged
 
 EPILOG = f"""\
 The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
-the others make network namespaces and containers, and need root.
+the others make network namespaces and containers, and need root. Without those privileges they are left out,
+and the exit code is {PARTIAL} if the rest passes.
 Up to three failed tests with real servers are run once more, alone. If they pass then, they are reported as flaky.
 Lint, unit and sim are never retried, nor is a failure in a fixture's teardown.
 How to write tests that keep this quick: docs/internals/testing.md."""
@@ -45,12 +46,12 @@ def main() -> None:
         parser.error(str(error))
 
     root_parts = [name for name in selection if name != LINT and PARTS[name].machine]
-    if root_parts and os.geteuid() != 0:
-        others = " ".join(name for name in selection if name not in root_parts)
-        hint = f"; without root: ./check {'--changed ' * options.changed}{others}" if others else ""
-        parser.error(
-            f"{', '.join(root_parts)}: these tests make network namespaces and containers: run them as root{hint}"
-        )
+    left_out = root_parts if root_parts and not is_privileged() else []
+    if left_out:
+        selection, root_parts = {name: selection[name] for name in selection if name not in left_out}, []
+        if not selection:
+            parser.error(f"{', '.join(left_out)}: {NEEDS_PRIVILEGES}")
+        print(f"\033[1m==>\033[0m leaving out {', '.join(left_out)}: {NEEDS_PRIVILEGES}", flush=True)
     began = time.monotonic()
     if subprocess.run(["scripts/setup", "--dev" if root_parts else "--python"], check=False).returncode:
         sys.exit("check: the set-up failed, so nothing was checked. Fix the error above and run ./check again.")
@@ -58,7 +59,7 @@ def main() -> None:
     # Continue with the virtual environment's Python, which has the installed packages.
     python = ".venv/bin/python"
     words = [f"{name}={target}" for name, targets in selection.items() for target in targets or ("",)]
-    os.execv(python, [python, "-m", "tests.check.plan", *words])
+    os.execv(python, [python, "-m", "tests.check.plan", *words, *left_out])
 
 
 def chosen(words: list[str]) -> dict[str, list[str]]:

@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 import os
+import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+NEEDS_PRIVILEGES = (
+    "these tests create network namespaces and containers, so they need root, and --privileged in a container"
+)
+PARTIAL = 3  # the exit code if nothing failed, but parts were left out
+
+
+def is_privileged() -> bool:
+    probe = ("bash", "-c", ". scripts/privileges.sh && root_is_privileged")
+    return os.geteuid() == 0 and subprocess.run(probe, cwd=ROOT, check=False).returncode == 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-from tests.check.parts import LINT, PARTS
+from tests.check.parts import LINT, NEEDS_PRIVILEGES, PARTIAL, PARTS
 from tests.check.runs import Run, pytest, together
 from tests.patience import GAUGE, RETRY
 
@@ -54,11 +54,12 @@ def say(text: str) -> None:
 
 
 def main(words: list[str]) -> int:
-    """Run the targets, each given as `PART=TARGET`, and return the exit code."""
+    """Run the targets, each given as `PART=TARGET`, and return the exit code. A `PART` alone was left out."""
     selection: dict[str, list[str]] = defaultdict(list)
     for word in words:
-        name, _, target = word.partition("=")
-        selection[name].append(target)
+        name, runs_here, target = word.partition("=")
+        if runs_here:
+            selection[name].append(target)
     began = time.monotonic()
     say(f"the noise gauge says {os.environ[GAUGE]} s; all output is in {FOLDER}/")
     if any(PARTS[name].labs for name in selection if name != LINT):
@@ -70,7 +71,12 @@ def main(words: list[str]) -> int:
         runs = planned({name: selection[name] for name in stage if name in selection})
         together(runs, began)
         done += runs
-    return summarize(done, retry(done), time.monotonic() - began)
+    code = summarize(done, retry(done), time.monotonic() - began)
+    if left_out := [word for word in words if "=" not in word]:
+        print(f"not run: {', '.join(left_out)}: {NEEDS_PRIVILEGES}")
+        print(f"To ask only for what runs here: ./check {' '.join(selection)}")
+        return code or PARTIAL
+    return code
 
 
 def planned(selection: dict[str, list[str]]) -> list[Run]:

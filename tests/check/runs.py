@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.check.outcomes import OUTCOMES
+from tests.check.parts import is_privileged
 
 PROGRESS_EVERY_S = 15.0
 FAREWELL_S = 30.0
@@ -76,7 +77,7 @@ class Run:
             return (*ENDS_WITH_PARENT, *FENCE)
         if not shutil.which("setpriv"):  # these runs need nothing but Python
             return ()
-        return (*ENDS_WITH_PARENT, UNPRIVILEGED) if os.geteuid() == 0 else ENDS_WITH_PARENT
+        return (*ENDS_WITH_PARENT, UNPRIVILEGED) if is_privileged() else ENDS_WITH_PARENT
 
     def start(self) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)

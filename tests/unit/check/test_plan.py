@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.check import __main__ as command
 from tests.check import plan
 from tests.check.parts import ROOT
 from tests.patience import PATIENCE_S
@@ -166,3 +167,23 @@ def test_all_that_raises_labs_is_one_queue() -> None:
     targets = [word for word in run.command if word.startswith("tests/")]
     assert targets == ["tests/provisioning/test_site.py", "tests/e2e", "tests/kubectl"]
     assert [run.name for run in plan.planned({"unit": ["tests/unit"], "sim": ["tests/sim"]})] == ["unit", "sim"]
+
+
+@pytest.mark.usefixtures("checked")
+@pytest.mark.parametrize(("passes", "code"), [(True, 3), (False, 1)])
+def test_without_privileges_the_rest_runs_and_the_result_is_partial(
+    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], passes: bool, code: int
+) -> None:
+    Path("test_sample.py").write_text(f"def test_it(): assert {passes}")
+    Path("scripts").mkdir()
+    Path("scripts/setup").symlink_to(shutil.which("echo"))
+    monkeypatch.setattr(command, "ROOT", Path.cwd())
+    monkeypatch.setattr(command, "is_privileged", lambda: False)
+    monkeypatch.setattr(command, "chosen", lambda _: {"sim": ["test_sample.py"], "e2e": ["tests/e2e"]})
+    monkeypatch.setattr(sys, "argv", ["check"])
+    monkeypatch.setattr(os, "execv", lambda _, argv: sys.exit(plan.main(argv[3:])))
+    with pytest.raises(SystemExit, match=str(code)):
+        command.main()
+    output = capfd.readouterr().out
+    assert "\n--python\n" in output
+    assert "not run: e2e" in output.rpartition("==>")[2]
