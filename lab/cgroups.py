@@ -10,14 +10,15 @@ its limits, and a container that runs out of memory stops no unit.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import signal
 from pathlib import Path
 
+from lab.topology import LabError
+from node.runtime.oci.cgroups import create_v2
+
 ROOT = Path("/sys/fs/cgroup")
 ACCOUNTING_CONTROLLERS = ("cpuacct", "memory")  # the cgroup v1 controllers that measure usage
-CONTROLLERS = ("cpu", "memory", "pids")  # the cgroup v2 controllers that measure and limit hosts and pods
 MACHINE_SHARES = 10240  # CPU weight of a group: as much as ten ordinary processes (1024 each)
 
 
@@ -33,38 +34,27 @@ def create(group: str, *, everywhere: bool = False) -> list[Path]:
     """Create a cgroup, and return the `cgroup.procs` files through which a process joins it.
 
     On cgroup v1, this uses the freezer and the accounting hierarchies. With `everywhere`, it uses all hierarchies, for
-    a host that manages its own cgroups.
+    a host that manages its own cgroups. Raises LabError.
     """
+    if not _v1():
+        try:  # systemd disables the controllers that no unit needs, unless a cgroup below the root has enabled them
+            create_v2(ROOT, group)
+        except OSError as error:
+            raise LabError(f"cannot create the cgroup {ROOT / group}: {error.strerror}") from error
+        return [ROOT / group / "cgroup.procs"]
     roots = [_base()]
-    if _v1() and everywhere:
+    if everywhere:
         roots = sorted(path for path in ROOT.iterdir() if path.is_dir() and not path.is_symlink())
-    elif _v1():
+    else:
         roots += [ROOT / name for name in ACCOUNTING_CONTROLLERS if (ROOT / name).is_dir()]
     for root in roots:
         (root / group).mkdir(parents=True, exist_ok=True)
-        if not _v1():
-            _enable_controllers(group)
-        elif root.name == "cpuset":
+        if root.name == "cpuset":
             _allow_all_processors(root, group)
         elif root.name == "cpu":
             for part in (Path(group), *Path(group).parents[:-1]):
                 (root / part / "cpu.shares").write_text(str(MACHINE_SHARES))
     return [root / group / "cgroup.procs" for root in roots]
-
-
-def _enable_controllers(group: str) -> None:
-    """Enable the cgroup v2 controllers from the root down to the group.
-
-    systemd disables the controllers that none of its units need, unless a group below the root has enabled them too.
-    The controllers are enabled in one write, so that they fail together. If the root has processes, as in a container,
-    the kernel refuses `memory`. Enabling only `cpu` or `pids` would then turn the root into a threaded subtree that no
-    host can enter.
-    """
-    for parent in reversed(Path(group).parents):
-        with contextlib.suppress(OSError):  # the lab still runs, and the preflight checks report missing controllers
-            available = (ROOT / parent / "cgroup.controllers").read_text().split()
-            change = " ".join(f"+{name}" for name in CONTROLLERS if name in available)
-            (ROOT / parent / "cgroup.subtree_control").write_text(change)
 
 
 def _allow_all_processors(root: Path, group: str) -> None:
@@ -86,7 +76,7 @@ def processes(group: str) -> list[int]:
                 pids += map(int, (Path(directory) / "cgroup.procs").read_text().split())
             except OSError:
                 continue  # the cgroup was removed meanwhile
-    return pids
+    return [pid for pid in pids if pid]  # 0 stands for a process of another PID namespace
 
 
 def freeze(group: str, *, frozen: bool) -> None:

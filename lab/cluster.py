@@ -212,8 +212,8 @@ def _unmount_below(directory: Path) -> None:
 
 
 def _detach_below(directory: Path) -> None:
-    """Detach the loop devices of block volumes. Loop devices belong to the machine, so they outlive the hosts."""
-    for image in directory.glob("hosts/*/state/volumes/*.img"):
+    """Detach the loop devices of disk images. Loop devices belong to the machine, so they outlive the hosts."""
+    for image in (*directory.glob("hosts/*/state/volumes/*.img"), *directory.glob("hosts/*/*.img")):
         diskimage.detach(image)
 
 

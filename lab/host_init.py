@@ -7,12 +7,13 @@ start quickly, it imports only the standard library.
 
 Description: {"hostname": …, "files": {path: text}, "tmpfs": [path, …], "binds": [[source, target], …],
 "services": [{"name": …, "argv": […], "log": path, "env": {…}}, …]}. Without "hostname", it only supervises services.
-A service with "restrictions" runs without privileges: see `restrict`.
+A service with "restrictions" runs without privileges: see `restrict`. The optional "disks" maps loop devices to paths.
 """
 
 from __future__ import annotations
 
 import ctypes
+import fcntl
 import json
 import os
 import shutil
@@ -29,6 +30,7 @@ MS_NOSUID, MS_NODEV, MS_BIND, MS_REC, MS_PRIVATE = 2, 4, 4096, 16384, 1 << 18
 MS_RDONLY, MS_NOEXEC, MS_REMOUNT, MS_SLAVE, MS_SHARED = 1, 8, 32, 1 << 19, 1 << 20
 MOUNT_OPTIONS = {"nosuid": MS_NOSUID, "nodev": MS_NODEV, "noexec": MS_NOEXEC}  # a remount must repeat these
 CLONE_NEWNS = 1 << 17
+LOOP_CLR_FD = 0x4C01
 PR_SET_SECCOMP, PR_CAPBSET_DROP, PR_SET_NO_NEW_PRIVS, SECCOMP_MODE_FILTER = 22, 24, 38, 2
 DEVICES = ("/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom")
 FIRST_RESTART_S, LAST_RESTART_S = 0.2, 5.0  # pause before a service is started again; doubles while it keeps dying
@@ -65,11 +67,17 @@ def prepare(description: dict[str, Any]) -> None:
         os.makedirs(source, exist_ok=True)
         os.makedirs(target, exist_ok=True)
         mount(source, target, flags=MS_BIND)
+    for device, target in description.get("disks", {}).items():
+        mount(device, target, "ext4", data="discard")
+        with open(device, "rb") as loop:
+            fcntl.ioctl(loop, LOOP_CLR_FD)  # takes effect when the host's mounts are gone
     os.makedirs(OWN_FILES, exist_ok=True)
     for number, text in enumerate(description["files"].values()):
         with open(f"{OWN_FILES}/{number}", "w", encoding="utf-8") as file:
             file.write(text)
     cover(description["files"])
+    # As under systemd, mounts propagate to and from pods and restricted services. The machine's mounts are no peers.
+    mount("none", "/", flags=MS_REC | MS_SHARED)
 
 
 def cover(paths: Iterable[str]) -> None:
@@ -126,7 +134,6 @@ def _chown_tree(directory: str, user: int) -> None:
 
 def _restrict_mounts(restrictions: dict[str, Any]) -> None:
     """Enter a new mount namespace in which paths are hidden or read-only as the restrictions require."""
-    mount("none", "/", flags=MS_REC | MS_SHARED)  # so that the host's later mounts arrive, such as those of `cover`
     _check(_libc.unshare(CLONE_NEWNS), "unshare")
     mount("none", "/", flags=MS_REC | MS_SLAVE)
     os.umask(0o022)

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import steersman_servers
-from lab import cgroups, etcd, gluster, host_init, monitoring, network, restrictions
+from lab import cgroups, etcd, gluster, host_init, imagedisk, monitoring, network, restrictions
 from lab.topology import (
     GRPC_PORT,
     PROFILES,
@@ -233,7 +233,10 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     directory = topology.host_directory(host)
     (directory / "log").mkdir(parents=True, exist_ok=True)
     path = directory / "host.json"
-    write_atomically(path, json.dumps(_description(topology, host, secrets)), 0o600)
+    description = _description(topology, host, secrets)
+    if host.role == "node" and (device := imagedisk.attach(directory)):
+        description["disks"] = {device: "/var/lib/containerd"}
+    write_atomically(path, json.dumps(description), 0o600)
     script = host_init.__file__
     argv = [
         *("nsenter", f"--net=/run/netns/{topology.namespace(host)}"),

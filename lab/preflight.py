@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 from itertools import pairwise
 from typing import Final
 
+from lab import imagedisk
 from lab.topology import SEGMENT, STATE_ROOT, UPLINK_NETWORK, LabError, Topology
 from node.checks import addresses, envoy, host, kernel, limits, resolver, runtime, system
 from node.checks.addresses import Range, Route
@@ -22,6 +23,10 @@ NODE_BYTES: Final = 220 << 20
 # The defaults of steer-control.
 DEFAULT_RANGES: Final = {"--cluster-cidr": "10.244.0.0/16", "--service-cidr": "10.96.0.0/16"}
 TUN: Final = "/dev/net/tun"
+WITHOUT_A_LAB: Final = (
+    "These work without a lab: steer and the SDK with a cluster on another machine, "
+    "steersman.testing.simulated_cluster, and `./check lint unit sim`."
+)
 
 
 def check(topology: Topology, progress: Progress) -> None:
@@ -31,7 +36,9 @@ def check(topology: Topology, progress: Progress) -> None:
     for finding in failed[len(errors) :]:
         progress(f"warning: {finding}")
     if errors:
-        raise LabError("this machine cannot run a lab:" + "".join(f"\n  {finding}" for finding in errors))
+        raise LabError(
+            "this machine cannot run a lab:" + "".join(f"\n  {finding}" for finding in (*errors, WITHOUT_A_LAB))
+        )
 
 
 def findings(topology: Topology, *, running: bool = False) -> list[Finding]:
@@ -39,8 +46,9 @@ def findings(topology: Topology, *, running: bool = False) -> list[Finding]:
     machine = system.read()
     needed = len(topology.controls) * CONTROL_BYTES + len(topology.workers) * NODE_BYTES
     smaller = "steer lab up --control 1 --nodes 1" if needed > CONTROL_BYTES + NODE_BYTES and not running else ""
+    images_directory = None if imagedisk.is_used(STATE_ROOT) else STATE_ROOT
     results = [
-        *host.check(machine, STATE_ROOT, STATE_ROOT, SystemClock(), has_peers=False),
+        *host.check(machine, STATE_ROOT, images_directory, SystemClock(), has_peers=False),
         *limits.judge_memory(limits.read_memory(), machine, NODE_BYTES if running else needed, smaller),
         *envoy.check(),
         _programs(topology),

@@ -12,18 +12,19 @@ from steersman_common.checks.findings import Finding
 
 
 def check(
-    host: system.System, data_directory: Path, images_directory: Path, time: Clock, *, has_peers: bool
+    host: system.System, data_directory: Path, images_directory: Path | None, time: Clock, *, has_peers: bool
 ) -> list[Finding]:
     """Run the checks that apply to every container host.
 
-    `images_directory` is containerd's root. `has_peers` means that the cluster has other machines.
+    `images_directory` is containerd's root, or None if that will be a new disk.
+    `has_peers` means that the cluster has other machines.
     """
     return [
         *system.judge(host),
         *kernel.judge(kernel.read(host.kernel), host),
         *cgroups.judge(cgroups.read(host), host),
         *selinux.judge(selinux.read(), time.now()),
-        *storage.judge_type(storage.read(images_directory), host),
+        *(storage.judge_type(storage.read(images_directory), host) if images_directory else ()),
         *storage.judge_space(storage.read(data_directory)),
         *limits.judge_inotify(limits.read_inotify()),
         *clock.judge(clock.read(time), host, has_peers=has_peers),

@@ -14,6 +14,7 @@ import errno
 import fcntl
 import os
 import shutil
+import stat
 import struct
 from bisect import bisect_right
 from collections.abc import Iterator
@@ -251,13 +252,24 @@ def _check_and_grow(image: Path, size: int) -> None:
         run("resize2fs", str(image))
 
 
+def _free_device() -> Path:
+    """Return an unused loop device. A container's /dev lacks the devices that are newer than the container."""
+    with CONTROL.open("r+b", buffering=0) as control:
+        device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
+    if not device.exists():
+        major, minor = map(int, Path("/sys/block", device.name, "dev").read_text(encoding="utf-8").split(":"))
+        with suppress(FileExistsError):
+            os.mknod(device, stat.S_IFBLK | 0o600, os.makedev(major, minor))
+    return device
+
+
 @contextmanager
-def _new_device(image: Path) -> Iterator[str]:
-    """Attach a loop device that is freed with its last user. Direct I/O is set now, because switching later is slow."""
-    with image.open("r+b", buffering=0) as file, CONTROL.open("r+b", buffering=0) as control:
-        config = LOOP_CONFIG.pack(file.fileno(), AUTOCLEAR | DIRECT_IO)
+def _new_device(image: Path, flags: int = AUTOCLEAR | DIRECT_IO) -> Iterator[str]:
+    """Attach a loop device. AUTOCLEAR frees it with its last user. Switching to DIRECT_IO later is slow."""
+    with image.open("r+b", buffering=0) as file:
+        config = LOOP_CONFIG.pack(file.fileno(), flags)
         while True:
-            device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
+            device = _free_device()
             with device.open("r+b", buffering=0) as loop_file:
                 try:
                     fcntl.ioctl(loop_file, LOOP_CONFIGURE, config)
@@ -307,9 +319,9 @@ def attach(image: Path, *, cancel_detach: bool = False) -> Path:
         if cancel_detach and flags & AUTOCLEAR:
             fcntl.ioctl(existing, LOOP_SET_STATUS64, LOOP_FLAGS.pack(before, flags & ~AUTOCLEAR, after))
         return Path(existing.name)
-    device = run("losetup", "--find", "--show", str(image)).strip()
-    _enable_direct_io(device)
-    return Path(device)
+    with _new_device(image, flags=0) as device:
+        _enable_direct_io(device)  # only now, so that the sector size is 512 bytes on every disk
+        return Path(device)
 
 
 def detach(image: Path) -> None:

@@ -124,6 +124,8 @@ def test_limits_are_the_cgroups(lab: Lab, namespace: str) -> None:
     values = dict(line.split(" ", 1) for line in lab.on("node-1", script).splitlines())
     assert values.get("memory.limit_in_bytes", values.get("memory.max")) == str(48 * MIB), values
     assert values.get("cpu.cfs_quota_us", values.get("cpu.max", "").split(" ")[0]) == "25000", values
+    soft, hard = map(int, lab.in_pod(namespace, "limited", "ulimit -Sn; ulimit -Hn").split())
+    assert 1024 < soft == hard <= 1 << 20
 
 
 def test_a_container_over_its_memory_limit_is_reported_oom_killed(lab: Lab, namespace: str) -> None:
@@ -232,3 +234,18 @@ def test_a_pod_that_fits_nowhere_says_why_with_numbers(lab: Lab, namespace: str)
     assert found.spec.node_name == "node-2"
     lab.steer("label", "node", "node-2", "disk-")
     assert "disk" not in json.loads(lab.steer("get", "node", "node-2", "-o", "json"))["metadata"]["labels"]
+
+
+def test_mounts_propagate_between_a_pod_and_its_host(lab: Lab, namespace: str) -> None:
+    node, path = lab.nodes[0], f"/run/{namespace}"
+    container = {
+        "securityContext": {"privileged": True},
+        "volumeMounts": [{"name": "host", "mountPath": path, "mountPropagation": "Bidirectional"}],
+    }
+    volumes = [{"name": "host", "hostPath": {"path": path, "type": "DirectoryOrCreate"}}]
+    lab.apply(pod("mounter", node=node, container=container, volumes=volumes), namespace=namespace)
+    lab.wait_ready(namespace, "mounter")
+    mount = "cd {0} && mkdir {1} && mount -t tmpfs none {1} && echo {1} >{1}/by"
+    lab.on(node, mount.format(path, "host"))
+    assert lab.in_pod(namespace, "mounter", mount.format(path, "pod") + " && cat */by") == "host\npod\n"
+    assert lab.on(node, f"cat {path}/*/by && umount {path}/*") == "host\npod\n"

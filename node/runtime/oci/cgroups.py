@@ -22,7 +22,11 @@ from steersman.clock import Clock
 
 ROOT = Path("/sys/fs/cgroup")
 CPU_PERIOD_US = 100_000  # the kernel's default quota period; a shorter one throttles more evenly but costs more
-CONTROLLERS = ("cpu", "memory", "pids")  # the controllers that limit a pod's containers
+# The controllers that limit pods. A cgroup with processes refuses memory, so that comes first. The cgroup would accept
+# the other two, and become a threaded subtree that no container can enter.
+CONTROLLERS = ("memory", "cpu", "pids")
+ROOT_PROCESSES = "init"  # the cgroup for the processes of a container's root cgroup, as in Docker-in-Docker
+MOVE_ATTEMPTS = 100  # processes may fork, or enter with `docker exec`, while others are moved
 POLL_S = 0.01  # the polling interval while waiting for a cgroup to become empty
 MIN_SHARES, MAX_SHARES = 2, 262_144  # the kernel's bounds
 MIN_QUOTA_US = 1_000  # the kernel's minimum
@@ -84,6 +88,43 @@ def oci_resources(resources: Resources, version: int = 1, *, swap: bool = False,
     return out
 
 
+def create_v2(root: Path, path: str) -> None:
+    """Create a cgroup of version 2 with all of `CONTROLLERS` that the host has. Raises OSError."""
+    directory = root
+    for name in path.strip("/").split("/"):
+        for _ in range(MOVE_ATTEMPTS):
+            if directory == root:
+                _vacate_root(root)
+            if _enable_controllers(directory):
+                break
+        else:
+            raise OSError(errno.EBUSY, f"the cgroup {directory} cannot hold pods: move its processes to a child cgroup")
+        directory /= name
+        directory.mkdir(exist_ok=True)
+
+
+def _vacate_root(root: Path) -> None:
+    """Move the processes of a container's root cgroup to a child.
+
+    Only the machine's real root may have both processes and controllers for its children. It has no `cgroup.type`.
+    """
+    for pid in (root / "cgroup.procs").read_text().split() if (root / "cgroup.type").exists() else ():
+        (root / ROOT_PROCESSES).mkdir(exist_ok=True)
+        with contextlib.suppress(ProcessLookupError):
+            (root / ROOT_PROCESSES / "cgroup.procs").write_text(pid)
+
+
+def _enable_controllers(cgroup: Path) -> bool:
+    """Enable the controllers for a cgroup's children. Return False if the cgroup's own processes prevent that."""
+    for controller in CONTROLLERS:
+        try:
+            (cgroup / "cgroup.subtree_control").write_text(f"+{controller}")
+        except OSError as error:  # the host checks report a controller that the kernel lacks
+            if error.errno == errno.EBUSY:
+                return False
+    return True
+
+
 class Cgroups:
     """The cgroup hierarchies of this host."""
 
@@ -124,13 +165,7 @@ class Cgroups:
                 (self._root / controller / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
             self._set_limits(path, resources)
             return
-        directory = self._root
-        for name in path.strip("/").split("/"):
-            for controller in CONTROLLERS:  # enable them for the children, skipping any that the kernel lacks
-                with contextlib.suppress(OSError):
-                    (directory / "cgroup.subtree_control").write_text(f"+{controller}")
-            directory /= name
-            directory.mkdir(exist_ok=True)
+        create_v2(self._root, path)
         self._set_limits(path, resources)
 
     def limit_pids(self, path: str, limit: int) -> None:

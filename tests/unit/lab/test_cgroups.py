@@ -7,18 +7,23 @@ from lab import cgroups
 PARENTS = ("", "steersman", "steersman/lab", "steersman/lab/node-1")
 
 
-@pytest.mark.parametrize(
-    ("available", "enabled"),
-    [("cpuset cpu io memory pids", "+cpu +memory +pids"), ("cpuset cpu io pids", "+cpu +pids")],
-)
-def test_controllers_of_version_2_are_enabled_above_a_host_but_not_where_its_processes_are(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, available: str, enabled: str
+@pytest.mark.parametrize("in_container", [True, False])
+def test_controllers_of_version_2_are_enabled_above_a_host_and_only_a_containers_processes_are_moved(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, in_container: bool
 ) -> None:
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
-    for parent in PARENTS:
-        (tmp_path / parent).mkdir(exist_ok=True)
-        (tmp_path / parent / "cgroup.controllers").write_text(available)
+    (tmp_path / "cgroup.procs").write_text("1\n")
+    if in_container:
+        (tmp_path / "cgroup.type").write_text("domain\n")
     (membership,) = cgroups.create("steersman/lab/node-1/host")
     assert membership == tmp_path / "steersman/lab/node-1/host/cgroup.procs"
-    written = {path.parent: path.read_text() for path in tmp_path.rglob("cgroup.subtree_control")}
-    assert written == {tmp_path / parent: enabled for parent in PARENTS}
+    assert {path.parent for path in tmp_path.rglob("cgroup.subtree_control")} == {tmp_path / name for name in PARENTS}
+    assert cgroups.processes("init") == ([1] if in_container else [])
+
+
+def test_processes_of_other_pid_namespaces_are_not_listed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A signal for PID 0 would go to the caller's own process group."""
+    monkeypatch.setattr(cgroups, "ROOT", tmp_path)
+    (membership,) = cgroups.create("lab")
+    membership.write_text("0\n7\n")
+    assert cgroups.processes("lab") == [7]
