@@ -16,8 +16,9 @@ from contextlib import contextmanager
 import pytest
 
 from steersman.clock import SystemEntropy
+from tests.e2e.installed import installed
 from tests.e2e.labs import STORE, Shared, assert_no_traceback, assert_nothing_left, raised
-from tests.e2e.raised import Lab
+from tests.e2e.raised import GUEST, Lab
 from tests.groups import THREE_MEMBERS
 
 EMBEDDED_ONLY = (  # about the members' own disks and logs
@@ -39,6 +40,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.fixture(scope="module")
 def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """Three nodes; one member, or three for the modules of `THREE_MEMBERS`."""
+    if GUEST in os.environ:
+        return shared.lab("installed", lambda: installed(tmp_path_factory.mktemp("installed")))
     kind, members = ("t", 3) if request.path.stem in THREE_MEMBERS else ("e", 1)
     # The labs of the fault tests cover three members whose sessions are with the leader.
     flags = ("--control-flag=--follower-sessions-from=0",) if members == 3 else ()

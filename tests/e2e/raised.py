@@ -32,7 +32,8 @@ __all__ = ("BUSYBOX", "FRONTEND", "Document", "deployment", "pod", "service", "u
 ROOT = Path(__file__).resolve().parents[2]
 STEER = Path(sys.executable).with_name("steer")
 CONTAINERD_NAMESPACE = "steersman"
-POLL_S = 0.1
+GUEST = "STEERSMAN_E2E_GUEST"  # set by scripts/check-host: the directory of a guest to use instead of a lab
+POLL_S = 3.0 if GUEST in os.environ else 0.1  # frequent requests would occupy an emulated CPU
 # Commands that need a process of their own: they become another program, or start hosts that outlive them. So does
 # `package`: Helm's library, which is Go, sees only the environment that a process starts with.
 NO_COPY = (
@@ -149,9 +150,12 @@ class Lab:
 
     # --- hosts ---
 
+    def shell_argv(self, host: str, script: str) -> list[str]:
+        return hosts.enter_argv(self.topology, self.topology.host(host), ["sh", "-c", script])
+
     def on(self, host: str, script: str, *, check: bool = True) -> str:
         """What a shell script prints on a host."""
-        argv = hosts.enter_argv(self.topology, self.topology.host(host), ["sh", "-c", script])
+        argv = self.shell_argv(host, script)
         done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=PATIENCE_S)
         assert done.returncode == 0 or not check, f"on {host}: {script!r}: exit {done.returncode}: {done.stderr}"
         return done.stdout

@@ -15,8 +15,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
 
-from tests.vm import image, mirror
 from tests.vm.cache import ROOT, cached, run
+
+from tests.vm import image, mirror
 from tests.world import World, names
 
 T = TypeVar("T")
@@ -149,7 +150,7 @@ class Guest:
             *("-vga", "std", "-device", "virtio-rng-pci", "-monitor", f"unix:{self._monitor},server,nowait"),
             *("-drive", f"file={self._disk},if=virtio,cache=unsafe"),
             *("-drive", f"file={self._seed},if=virtio,format=raw,readonly=on"),
-            *("-nic", f"user,model=virtio-net-pci,ipv6=off,{','.join(forwards)}"),
+            *("-net", "nic,model=virtio-net-pci", "-net", f"user,ipv6=off,{','.join(forwards)}"),  # on hub 0
         )
 
         def booted() -> bool:
