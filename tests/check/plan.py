@@ -28,6 +28,7 @@ CHECKED = (
     "steersman_servers.py",
     "scripts/setup_helm.py",
     "scripts/setup_venv.py",
+    "scripts/site_hooks.py",
     "tests/check",
     "tests/reference",
 )
@@ -44,6 +45,7 @@ LINTERS = {
         *CLIENT,
     ),
     "import contract": ("lint-imports", "--no-logo"),
+    "site": ("mkdocs", "build"),  # --quiet would also let broken links pass
 }
 # The parts of a stage run in parallel. Labs have a separate stage, because even a waiting lab uses CPU time.
 STAGES = (("lint", "unit", "sim", "integration"), ("provisioning", "e2e", "kubectl"))
