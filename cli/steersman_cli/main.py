@@ -194,8 +194,12 @@ def main() -> None:
             if isinstance(stream, io.TextIOWrapper):  # files and pipes would get the ANSI code page
                 stream.reconfigure(encoding="utf-8", errors=stream.errors)
     code = 1
-    with suppress(OSError):  # the help or an error message could not be written
+    try:
         code = run(sys.argv[1:], "steer" if name.endswith(".py") else name)
+    except OSError as error:  # while printing the help, or another error
+        if not isinstance(error, BrokenPipeError):
+            with suppress(OSError):
+                click.echo(f"error: {error}", err=True)
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()

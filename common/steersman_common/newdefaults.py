@@ -22,7 +22,7 @@ OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for program
 class Default(NamedTuple):
     """An annotation that clusters have if version `since` or a newer one created them.
 
-    `risk` says what stays open without it. `steer doctor` and `steer cluster upgrade --check` report that.
+    `risk` says what stays open without it. `steer doctor` and `steer cluster upgrade --dry-run` report that.
     """
 
     since: str

@@ -75,7 +75,7 @@ class Cluster:
     def facts(self, names: Collection[str]) -> Iterator[tuple[str, HostFacts]]:
         for name in sorted(names):
             if name not in self.hosts:
-                self.gaps.add("some hosts were not examined: use --check with --ssh")
+                self.gaps.add("some hosts were not examined: use --dry-run with --ssh")
             elif self.hosts[name].failure:
                 self.gaps.add(f"cannot examine host {name}: {self.hosts[name].failure}")
             else:

@@ -94,7 +94,3 @@ def print_line(text: str, *, err: bool = False) -> None:
 def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
         click.secho(f"Warning: {printable(warning)}", err=True, fg="yellow")
-
-
-def print_json(document: Any) -> None:
-    print_data("json", document)

@@ -12,7 +12,7 @@ from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Servic
 from steersman.types.core import SecurityContext
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman.version import VERSION
-from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
 from steersman_common import foreign, nodebalancer, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
@@ -188,8 +188,8 @@ def defaults(session: Session, adopt: tuple[str, ...], output: str) -> None:
       steer cluster defaults --adopt volume-trash
     """
     result = session.run(lambda client: review(client, adopt))
-    if output == "json":
-        print_json(result)
+    if output in DATA_FORMATS:
+        print_data(output, result)
         return
     print_line(f"The cluster was created by version {result['createdByVersion'] or '0.3.0 or older'}.")
     for row in result["defaults"]:

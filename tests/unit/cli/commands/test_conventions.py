@@ -143,7 +143,7 @@ def test_ambiguous_and_released_spellings(line: str, expected: dict[str, Any]) -
         ("version --client", 1, ""),
         ("config", 1, ""),
         ("nosuch 2>&1", 1, ""),
-        ("version --client >/dev/full", 1, "error: [Errno 28] No space left on device\n"),
+        ("config >/dev/full", 1, "error: [Errno 28] No space left on device\n"),
     ],
 )
 def test_an_unusable_standard_stream_causes_no_traceback(line: str, code: int, message: str) -> None:
