@@ -16,7 +16,7 @@ SETTINGS = {
   "control_cpus" => 1,
   "node_cpus" => 2,
   "box" => "",                   # empty: the box of scripts/build-box if it exists, or else one made from Debian's cloud image
-  "image_directory" => "https://cloud.debian.org/images/cloud/bookworm/latest", # has that image and its SHA512SUMS
+  "image_directory" => "",       # has that image and its SHA512SUMS; empty: cloud.debian.org
   "cluster" => "vagrant",        # the name of its directory in ~/.steersman/clusters
   "accelerator" => "",           # libvirt only: kvm or qemu (emulation); empty: kvm if the workstation has it
   "playbook" => "ansible/site.yml", # empty: machines without a cluster
@@ -30,7 +30,8 @@ lab = Steersman::Lab.new(SETTINGS, ENV.fetch("STEERSMAN_LAB", File.join(__dir__,
 workstation = Steersman::Workstation.new
 arm = workstation.architecture == "arm64"
 accelerator = lab["accelerator"].empty? ? (workstation.kvm? ? "kvm" : "qemu") : lab["accelerator"]
-offline_box = File.join(__dir__, "build", "steersman-debian12.box")
+offline_boxes = lab.debian_releases.to_h { |release| [release, File.join(__dir__, "build", "steersman-debian#{release}.box")] }
+offline_release, offline_box = offline_boxes.find { |_release, file| File.exist?(file) }
 
 # Vagrant itself prefers --provider, and the provider of machines that exist.
 if ENV["VAGRANT_DEFAULT_PROVIDER"].to_s.empty?
@@ -44,7 +45,7 @@ end
 ENV["VAGRANT_NO_PARALLEL"] = "yes" # the last machine's provisioner needs all the others
 
 Vagrant.configure("2") do |config|
-  cloud_box = Steersman::CloudBox.new(lab["image_directory"], workstation.architecture)
+  cloud_box = Steersman::CloudBox.new(lab["image_directory"], workstation.architecture, lab.debian_releases)
   config.vm.box = lab["box"].empty? ? cloud_box.name : lab["box"]
   config.vm.box_check_update = false
   config.vm.synced_folder ".", "/vagrant", disabled: true
@@ -63,13 +64,16 @@ Vagrant.configure("2") do |config|
       libvirt.features = ["acpi"]
       libvirt.inputs = []
       libvirt.loader = workstation.arm_firmware
+    else
+      # Debian 13's GRUB hangs or restarts without a video card. The plugin adds one only with an open VNC or SPICE port.
+      %w[-device VGA,addr=0x10].each { |argument| libvirt.qemuargs value: argument }
     end
     if accelerator == "qemu" # an emulated machine is slow to answer, above all while its network restarts
       override.vm.boot_timeout = 1800
       override.ssh.connect_timeout = 120
     end
-    if lab["box"].empty? && !arm && File.exist?(offline_box)
-      override.vm.box = "steersman/debian12"
+    if lab["box"].empty? && !arm && offline_box
+      override.vm.box = "steersman/debian#{offline_release}"
       override.vm.box_url = offline_box
       override.ssh.insert_key = false
     end
@@ -80,7 +84,7 @@ Vagrant.configure("2") do |config|
     virtualbox.check_guest_additions = false
     # Debian's cloud image panics at its first boot if it has no serial port.
     virtualbox.customize ["modifyvm", :id, "--uart1", "0x3F8", "4", "--uartmode1", "file", File::NULL] unless arm
-    # After a suspend the guest's clock is behind by hours: step it as soon as it is off by more than a second.
+    # For a `box` with the Guest Additions: step the clock after a suspension. scripts/vagrant/poll-time-often covers the others.
     virtualbox.customize ["guestproperty", "set", :id, "/VirtualBox/GuestAdd/VBoxService/--timesync-set-threshold", 1000]
   end
 

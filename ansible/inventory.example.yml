@@ -1,4 +1,4 @@
-# Copy to inventory.yml and fill in your hosts: Debian 12, reachable by SSH with a user who may become root.
+# Copy to inventory.yml and fill in your hosts: Debian 12 or 13, reachable by SSH with a user who may become root.
 all:
   vars:
     ansible_user: root

@@ -7,10 +7,12 @@ require "json"
 require "tmpdir"
 require "vagrant/util/downloader"
 require_relative "error"
+require_relative "lab"
 require_relative "seed"
 
 module Steersman
   class CloudBox
+    Image = Struct.new(:release, :file, :checksum)
     DISK_GIB = 20 # the files are sparse
     VIRTUALBOX_HARDWARE = {
       "amd64" => {
@@ -25,47 +27,64 @@ module Steersman
       },
     }.freeze
 
-    def initialize(directory_url, architecture)
-      @directory_url = directory_url.chomp("/")
+    # The box has the first of the Debian `releases` that the directory offers. An empty URL means Debian's own directory.
+    def initialize(directory_url, architecture, releases)
+      official = "https://cloud.debian.org/images/cloud/#{DEBIAN.fetch(releases.first)}/latest"
+      @directory_url = directory_url.empty? ? official : directory_url.chomp("/")
       @architecture = architecture
+      @releases = directory_url.empty? ? releases.take(1) : releases
     end
 
     # Vagrant never looks up a name without a slash in a registry.
-    def name = "steersman-debian12-#{@architecture}"
+    def name(release = @releases.first) = "steersman-debian#{release}-#{@architecture}"
 
     # Give this box to a machine that is about to be created from it.
     def provide(machine)
-      return if machine.config.vm.box != name || machine.box || machine.id
-      machine.box = machine.env.boxes.find(name, machine.provider_name, ">= 0") || build(machine)
+      return if machine.config.vm.box != name || machine.id
+      stored = ->(release) { machine.env.boxes.find(name(release), machine.provider_name, ">= 0") }
+      machine.box = stored.call(@releases.first)
+      return if machine.box && @releases.one? # no network is needed
+      image = choose_image(machine)
+      machine.box = stored.call(image.release) || build(machine, image)
     end
 
     private
 
-    def build(machine)
+    def choose_image(machine)
+      listing = Dir.mktmpdir("steersman-box", machine.env.tmp_path) { |work| File.binread(fetch("SHA512SUMS", work)) }
+      @releases.each do |release|
+        # The directories of single builds add a date.
+        line = listing.match(/^(\h+) +(debian-#{release}-generic-#{@architecture}(-\d+-\d+)?\.tar\.xz)\s*$/)
+        return Image.new(release, line[2], line[1]) if line
+      end
+      raise Error, "#{@directory_url}/SHA512SUMS does not list debian-#{@releases.first}-generic-#{@architecture}.tar.xz. " \
+                   "Set `image_directory` in lab.yaml to a directory with Debian #{@releases.join(" or ")}. " \
+                   "All machines of a cluster get the same release."
+    end
+
+    def build(machine, image)
       provider = machine.provider_name
       unless %i[libvirt virtualbox].include?(provider)
-        raise Error, "The default box is for libvirt and VirtualBox. For #{provider}, set `box` in lab.yaml to a Debian 12 box."
+        raise Error, "The default box is for libvirt and VirtualBox. For #{provider}, set `box` in lab.yaml to a Debian box."
       end
-      machine.ui.output("Creating the box #{name} from Debian's cloud image. This is done once.")
+      machine.ui.output("Creating the box #{name(image.release)} from Debian's cloud image. This is done once.")
       Dir.mktmpdir("steersman-box", machine.env.tmp_path) do |work| # /tmp may be too small
-        run("bsdtar", "-xSf", download(work, machine.ui), "-C", work, "disk.raw")
+        run("bsdtar", "-xSf", download(image, work, machine.ui), "-C", work, "disk.raw")
         File.binwrite(File.join(work, "seed.raw"), Seed.disk(public_keys))
         contents = FileUtils.mkdir(File.join(work, "box")).first
         machine.ui.detail("Converting the image for #{provider}")
         metadata = provider == :libvirt ? convert_for_libvirt(work, contents) : convert_for_virtualbox(work, contents, machine)
         File.write(File.join(contents, "metadata.json"), JSON.dump(metadata.merge("provider" => provider)))
+        FileUtils.rm([image.file, "disk.raw"].map { |file| File.join(work, file) }) # two more copies follow
         archive = File.join(work, "box.tar")
         run("bsdtar", "-cf", archive, "-C", contents, *Dir.children(contents))
-        machine.env.boxes.add(archive, name, Time.now.to_i.to_s) # libvirt caches disks by the version
+        machine.env.boxes.add(archive, name(image.release), Time.now.to_i.to_s) # libvirt caches disks by the version
       end
     end
 
     # Returns the path of the verified image.
-    def download(work, ui)
-      image = /\Adebian-12-generic-#{@architecture}(-\d+-\d+)?\.tar\.xz\z/ # the directories of single builds add a date
-      checksums = File.binread(fetch("SHA512SUMS", work)).lines.map(&:split)
-      expected, file = checksums.find { |_checksum, listed| image.match?(listed.to_s) }
-      raise Error, "#{@directory_url}/SHA512SUMS does not list debian-12-generic-#{@architecture}.tar.xz" unless file
+    def download(image, work, ui)
+      file, expected = image.file, image.checksum
       ui.detail("Downloading #{@directory_url}/#{file}")
       path = fetch(file, work, ui)
       actual = Digest::SHA512.file(path).hexdigest
@@ -80,7 +99,7 @@ module Steersman
       path
     rescue Vagrant::Errors::DownloaderError => error
       raise Error, "Cannot download #{@directory_url}/#{file}: #{error.extra_data[:message].to_s.strip}\n" \
-                   "Set `image_directory` in lab.yaml to a mirror, or `box` to a Debian 12 box that you have."
+                   "Set `image_directory` in lab.yaml to a mirror, or `box` to a Debian box that you have."
     end
 
     # Vagrant replaces these well-known keys with a generated one at a machine's first boot.

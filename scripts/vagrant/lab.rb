@@ -6,6 +6,8 @@ require_relative "error"
 require_relative "sources"
 
 module Steersman
+  DEBIAN = { 13 => "trixie", 12 => "bookworm" }.freeze
+
   class Lab
     BUILDER = "control-1".freeze # builds the release and runs Ansible
     MONITORING_HOST = "node-1".freeze
@@ -47,8 +49,14 @@ module Steersman
     # Ansible runs once for all machines, with the last one that is created. That is the last of the missing ones, so that a
     # machine that was destroyed joins the cluster again.
     def provisioning_machine
-      data_directory = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), File.dirname(@file))
       (machines.keys - Lab.created(data_directory)).last || machines.keys.last
+    end
+
+    # The Debian releases that a new machine may have, best first. A cluster stays with the release of its machines' box.
+    def debian_releases
+      boxes = Dir.glob("machines/*/*/box_meta", base: data_directory).map { |file| File.read(File.join(data_directory, file)) }
+      in_use = DEBIAN.keys.select { |release| boxes.any?(%r{"steersman[-/]debian#{release}\b}) }
+      in_use.empty? ? DEBIAN.keys : in_use
     end
 
     def inventory(user)
@@ -74,6 +82,8 @@ module Steersman
     end
 
     private
+
+    def data_directory = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), File.dirname(@file))
 
     # The workstation has only IPv4 on the private network.
     def host_variables(address)
@@ -123,7 +133,7 @@ module Steersman
       unless self["cluster"].match?(/\A[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?\z/)
         invalid("cluster must be a name of lower-case letters, digits and dashes, not #{self["cluster"].inspect}")
       end
-      unless self["image_directory"].match?(%r{\A(https?|file)://.})
+      unless self["image_directory"].empty? || self["image_directory"].match?(%r{\A(https?|file)://.})
         invalid("image_directory must be an https, http or file URL, not #{self["image_directory"].inspect}")
       end
       %w[control node].each do |role|

@@ -20,6 +20,7 @@ module Steersman
       machines.each_value { |machine| machine.action(:up, provision_enabled: false) unless machine.state.id == :running }
       @builder = machines.fetch(Lab::BUILDER)
       machines.each { |name, machine| add_ipv6_address(machine, lab.machines.fetch(name)) } if lab.ipv6_only?
+      machines.each_value { |machine| run_script(machine, "poll-time-often") if machine.provider_name == :virtualbox }
       build_release
       authorize_builder(machines.values)
       configure_builder
@@ -39,9 +40,10 @@ module Steersman
       end
     end
 
-    def add_ipv6_address(machine, address)
-      script = Sources.read(File.join(__dir__, "add-address"))
-      machine.communicate.sudo(["sh", "-c", script, "add-address", address, lab.ipv6_address(address)].shelljoin)
+    def add_ipv6_address(machine, address) = run_script(machine, "add-address", address, lab.ipv6_address(address))
+
+    def run_script(machine, name, *arguments)
+      machine.communicate.sudo(["sh", "-c", Sources.read(File.join(__dir__, name)), name, *arguments].shelljoin)
     end
 
     def build_release

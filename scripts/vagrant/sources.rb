@@ -20,6 +20,7 @@ module Steersman
     # `more` names further files or directories of the checkout.
     def self.pack(archive, root: ROOT, more: [])
       Zlib::GzipWriter.open(archive, Zlib::BEST_SPEED) do |gzip|
+        gzip.mtime = 1 # a constant, so that scripts/build-box can cache by the contents
         Gem::Package::TarWriter.new(gzip) do |tar|
           files(root, ENTRIES | more).each do |path|
             content = read(path)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 import tomllib
@@ -13,6 +14,7 @@ from installer.packing import Platform
 from tests.vm.cache import ROOT, cached, locked, run
 from tests.world import names
 
+UPSTREAM_VARIABLE = "STEERSMAN_DEBIAN_MIRROR"
 GLIBC_MINOR = {"3.11": 36, "3.13": 41}  # of the Debian release that has this Python
 # What Debian's "generic" cloud image adds to a minimal system (debian-cloud-images, config_space/*/package_config).
 _COMMON = """
@@ -36,6 +38,8 @@ CLIENT_FILES = {
 
 def upstream() -> str:
     """The Debian mirror that this machine uses."""
+    if url := os.environ.get(UPSTREAM_VARIABLE):
+        return url
     targets = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian").split()
     return targets[0] if targets else "http://deb.debian.org/debian"
 
@@ -58,11 +62,12 @@ def debian(suite: str, packages: Iterable[str] = ()) -> Path:
 def _download(state: Path, suite: str, selections: list[list[str]]) -> set[Path]:
     for name in ("lists", "archives", "pool"):
         (state / name / "partial").mkdir(parents=True, exist_ok=True)
+    (state / "status").touch()
     keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
     (state / "sources.list").write_text(f"deb [signed-by={keyring}] {upstream()} {suite} main\n")
     options = {
         "Dir::State": state,
-        "Dir::State::status": "/dev/null",
+        "Dir::State::status": state / "status",
         "Dir::Cache": state,
         "Dir::Cache::pkgcache": "pkgcache.bin",
         "Dir::Etc::sourcelist": state / "sources.list",

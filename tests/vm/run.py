@@ -24,11 +24,11 @@ import kubernetes
 
 from lab import images, registry_images
 from tests.e2e.raised import ROOT, STEER, eventually
-from tests.vm import workstation
+from tests.vm import box, workstation
 
-BOX = "build/steersman-debian12.box"
 NETWORK = "192.168.56"
 REGISTRY = f"{NETWORK}.1:5000"  # the host's address in the machines' network
+MIRROR_PORTS = (8001, 8002)  # of Debian's packages and of the wheels
 PODS_CGROUP = "/sys/fs/cgroup/steersman.slice/steersman-pods.service"
 SLOW_S = 600.0  # a step that waits for emulated machines
 CLOCK_OFF_S = 3.0
@@ -36,7 +36,7 @@ ASLEEP_S = 30.0
 
 
 class Check:
-    def __init__(self, control: int, nodes: int, memory: int, *, monitoring: bool) -> None:
+    def __init__(self, control: int, nodes: int, memory: int, image_directory: Path, *, monitoring: bool) -> None:
         self.home = Path.home()
         self.secrets = self.home / ".steersman" / "clusters" / "vm"
         self.controls = {f"control-{number}": f"{NETWORK}.{10 + number}" for number in range(1, control + 1)}
@@ -51,7 +51,8 @@ class Check:
             "STEERSMAN_NODE_MEMORY": str(memory),
             "STEERSMAN_NODE_CPUS": "1",
             "STEERSMAN_NETWORK": f"{NETWORK}.0/24",
-            "STEERSMAN_REGISTRY_MIRRORS": f"docker.io=http://{REGISTRY}",
+            "STEERSMAN_REGISTRY_MIRRORS": f"docker.io=http://{REGISTRY},registry.lab=http://{REGISTRY}",
+            "STEERSMAN_IMAGE_DIRECTORY": image_directory.as_uri(),
             "STEERSMAN_MONITORING": str(monitoring),
             "STEERSMAN_ANSIBLE_VARIABLES": json.dumps({"monitoring_grafana_repository": ""}),
             "VAGRANT_CHECKPOINT_DISABLE": "1",
@@ -59,8 +60,6 @@ class Check:
         }
         self.monitoring = monitoring
         self.checkout = workstation.windows_checkout(self.home / "Projets été" / "steersman")
-        (self.checkout / "build").mkdir()
-        (self.checkout / BOX).symlink_to(ROOT / BOX)
         self.begun = time.monotonic()
 
     # --- tools ---
@@ -88,18 +87,14 @@ class Check:
 
     def on(self, machine: str, command: str, within: float = 120.0) -> str:
         """What a shell of root says on a machine."""
-        key = next(Path("/usr/share").glob("rubygems-integration/all/gems/vagrant-*/keys/vagrant"))
-        own = self.home / "key"
-        if not own.exists():
-            own.write_bytes(key.read_bytes())
-            own.chmod(0o600)
+        key = self.home / ".vagrant/machines" / machine / "libvirt/private_key"
         options = {
             "StrictHostKeyChecking": "no",
             "UserKnownHostsFile": "/dev/null",
             "LogLevel": "ERROR",
             "ConnectTimeout": "30",
         }
-        ssh = ["ssh", "-i", str(own), *(f"-o{name}={value}" for name, value in options.items())]
+        ssh = ["ssh", "-i", str(key), *(f"-o{name}={value}" for name, value in options.items())]
         answer = subprocess.run(
             [*ssh, f"vagrant@{self.machines[machine]}", "sudo", "sh"],
             input=command,
@@ -166,6 +161,25 @@ class Check:
             addresses = [one["address"] for one in node["status"]["addresses"] if one["type"] == "InternalIP"]
             assert addresses == [self.nodes[name]], addresses
 
+    def image(self) -> None:
+        """the machines have booted Debian 13 with GRUB, cloud-init has succeeded, and the root partition has grown"""
+        for name in self.machines:
+            assert self.on(name, ". /etc/os-release; echo $VERSION_ID $(hostname)") == f"13 {name}"
+            assert self.on(name, "cat /proc/cmdline").startswith("BOOT_IMAGE=")
+            assert json.loads(self.on(name, "cat /run/cloud-init/result.json"))["v1"]["errors"] == []
+            assert self.on(name, "df --block-size=1G --output=size /").split()[-1] == "20"
+
+    def guestbook(self) -> None:
+        """the guestbook stores an entry and shows it"""
+        push_images()
+        manifests = str(ROOT / "examples/guestbook")
+        self.steer("apply", "-f", manifests)
+        for name in ("store", "frontend"):
+            self.show("rollout", "status", f"deploy/{name}", f"--timeout={SLOW_S:g}s")
+        sign = f"curl -sS --max-time 60 {self.get('service/frontend')['spec']['clusterIP']}/?entry=hello"
+        eventually(lambda: "* hello" in self.on("node-1", sign), "the entry is shown", within=SLOW_S, every=3)
+        self.steer("delete", "-f", manifests)  # its probes would slow the later steps
+
     def ssh(self) -> None:
         """`vagrant ssh` and `vagrant status` know the machines that run, and `steer` works on control-1"""
         assert "node-1" in self.vagrant("ssh", "control-1", "--command", "steer get nodes")
@@ -191,9 +205,7 @@ class Check:
 
     def work(self) -> None:
         """pods on two machines reach each other, and a Service by address and by name"""
-        for repository, tag, image in registry_images.catalogue():
-            if repository == "library/busybox":
-                images.push(image, f"http://{REGISTRY}", repository, tag)
+        push_images()
         self.steer("apply", "-f", str(ROOT / "tests/vm/web.yaml"))
         pods = self.web_pods()
         self.show("get", "pods", "-o", "wide")
@@ -296,6 +308,15 @@ def _ready(item: dict[str, Any]) -> bool:
     return ready and "deletionTimestamp" not in item["metadata"]
 
 
+def push_images() -> None:
+    for repository, tag, image in registry_images.catalogue():
+        images.push(image, f"http://{REGISTRY}", repository, tag)
+
+
+def serve_files(directory: Path, port: int) -> subprocess.Popen[bytes]:
+    return subprocess.Popen([sys.executable, "-m", "http.server", str(port)], cwd=directory, stderr=subprocess.DEVNULL)
+
+
 def serve_images(home: Path) -> subprocess.Popen[bytes]:
     """A registry for the machines, which have no other network than this one."""
     settings = home / "registry.yml"
@@ -312,7 +333,7 @@ def serve_images(home: Path) -> subprocess.Popen[bytes]:
     return subprocess.Popen(["docker-registry", "serve", str(settings)], stderr=subprocess.DEVNULL)
 
 
-STEPS = ("settings", "up", "ssh", "provision", "kernel", "work", "limits", "reboot", "suspend", "kill", "destroy")
+STEPS = "settings,up,image,guestbook,ssh,provision,kernel,work,limits,reboot,suspend,kill,destroy"
 
 
 def main() -> int:
@@ -321,10 +342,16 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=2)
     parser.add_argument("--memory", type=int, default=1024, help="of each machine, MiB")
     parser.add_argument("--monitoring", action="store_true")
-    parser.add_argument("--only", default=",".join(STEPS), help="steps with commas between them")
+    parser.add_argument("--only", default=STEPS, help="steps with commas between them")
+    parser.add_argument("--preinstalled", action="store_true", help="install packages and build before the first boot")
+    parser.add_argument("--prepare", action="store_true", help="only fill the cache, which needs the network")
     options = parser.parse_args()
-    check = Check(options.control, options.nodes, options.memory, monitoring=options.monitoring)
-    registry = serve_images(check.home)
+    disk = box.preinstalled() if options.preinstalled else box.plain(*(f"{NETWORK}.1:{port}" for port in MIRROR_PORTS))
+    image_directory, mirrors = box.image_directory(disk), box.mirrors()
+    if options.prepare:
+        return 0
+    check = Check(options.control, options.nodes, options.memory, image_directory, monitoring=options.monitoring)
+    servers = [serve_images(check.home), *map(serve_files, mirrors, MIRROR_PORTS)]
     passed = failed = 0
     try:
         for name in options.only.split(","):
@@ -343,8 +370,9 @@ def main() -> int:
             if failed and name == "up":
                 break  # there is nothing to try the rest on
     finally:
-        registry.terminate()
-        registry.wait()
+        for server in servers:
+            server.terminate()
+            server.wait()
     print(f"{passed} passed, {failed} failed")
     return 1 if failed else 0
 

@@ -37,11 +37,13 @@ def machine(provider)
   Vagrant::Environment.new(cwd: "{ROOT}").machine(:"node-1", provider)
 end
 """
-IMAGE = "debian-12-generic-amd64.tar.xz"
+IMAGE = "debian-13-generic-amd64.tar.xz"
 BUILD_BOX = """
 node = machine(:libvirt)
-node.config.vm.box = "steersman-debian12-amd64" # also where scripts/build-box has run
-Steersman::CloudBox.new("file://#{Dir.home}/mirror", "amd64").provide(node)
+releases = Steersman::Lab.new(SETTINGS, ENV["STEERSMAN_LAB"]).debian_releases
+cloud_box = Steersman::CloudBox.new("file://#{Dir.home}/mirror", "amd64", releases)
+node.config.vm.box = cloud_box.name # also where scripts/build-box has run
+cloud_box.provide(node)
 node.box.directory
 """
 
@@ -155,7 +157,7 @@ def mirror(tmp_path: Path) -> Path:
     with tarfile.open(directory / IMAGE, "w:xz") as tar:
         tar.add(tmp_path / "disk.raw", "disk.raw")
     checksum = hashlib.sha512((directory / IMAGE).read_bytes()).hexdigest()
-    (directory / "SHA512SUMS").write_text(f"{'0' * 128}  debian-12-genericcloud-amd64.tar.xz\n{checksum}  {IMAGE}\n")
+    (directory / "SHA512SUMS").write_text(f"{'0' * 128}  debian-13-genericcloud-amd64.tar.xz\n{checksum}  {IMAGE}\n")
     return directory
 
 
@@ -168,6 +170,40 @@ def test_the_box_has_a_seed_that_cloud_init_can_find(tmp_path: Path) -> None:
     user_data = subprocess.check_output(["bsdtar", "-xOf", seed, "USER-DATA"], text=True)
     assert user_data.startswith("#cloud-config\n")
     assert yaml.safe_load(user_data)["users"][0]["ssh_authorized_keys"][0].startswith("ssh-")
+
+
+def record_machine(home: Path, box: str) -> None:
+    """Write what Vagrant records about the box of a machine that it has created."""
+    directory = home / ".vagrant/machines/control-1/libvirt"
+    directory.mkdir(parents=True)
+    (directory / "box_meta").write_text(json.dumps({"name": box, "version": "1", "provider": "libvirt"}))
+
+
+@pytest.mark.parametrize(
+    ("existing", "release"),
+    [(None, 13), ("steersman-debian13-amd64", 13), ("steersman-debian12-amd64", 12), ("steersman/debian12", 12)],
+)
+def test_a_new_machine_gets_its_clusters_debian_release(tmp_path: Path, existing: str | None, release: int) -> None:
+    if existing:
+        record_machine(tmp_path, existing)
+    code = f'Vagrant::Environment.new(cwd: "{ROOT}").vagrantfile.config.vm.box'
+    assert ruby(tmp_path, code).startswith(f"steersman-debian{release}-")
+
+
+def test_a_mirror_of_debian_12_keeps_working_and_is_downloaded_once(tmp_path: Path, mirror: Path) -> None:
+    assert "/boxes/steersman-debian13-amd64/" in ruby(tmp_path, BUILD_BOX)
+    image = (mirror / IMAGE).rename(mirror / "debian-12-generic-amd64-20250316-2053.tar.xz")
+    (mirror / "SHA512SUMS").write_text((mirror / "SHA512SUMS").read_text().replace(IMAGE, image.name))
+    box = ruby(tmp_path, BUILD_BOX)
+    assert "/boxes/steersman-debian12-amd64/" in box
+    image.unlink()
+    assert ruby(tmp_path, BUILD_BOX) == box
+
+
+@pytest.mark.usefixtures("mirror")
+def test_a_mirror_without_the_clusters_release_is_refused(tmp_path: Path) -> None:
+    record_machine(tmp_path, "steersman-debian12-amd64")
+    assert "to a directory with Debian 12." in ruby(tmp_path, BUILD_BOX)
 
 
 def test_an_image_with_the_wrong_checksum_makes_no_box(tmp_path: Path, mirror: Path) -> None:
