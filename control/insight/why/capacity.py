@@ -21,7 +21,7 @@ NOT_WRITABLE: Final = "cannot write to its volume"
 
 def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     """Why a bound claim lacks space; None if it does not."""
-    subject, percent = f"PersistentVolumeClaim {claim.name}", _used_percent(view, claim)
+    subject, percent = f"PersistentVolumeClaim {claim.name}", used_percent(view, claim)
     full = percent >= FULL_PERCENT
     if claim.status.grows_on_node:
         pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]
@@ -60,7 +60,7 @@ def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:
     return wrong(NOT_WRITABLE, cause, CHECK_DISK)
 
 
-def _used_percent(view: View, claim: PersistentVolumeClaim) -> int:
+def used_percent(view: View, claim: PersistentVolumeClaim) -> int:
     """Return a claim's usage in percent, rounded up as in df. Return 0 if it is unknown or the size is not enforced."""
     usage = view.claim_usage(claim)
     if usage is None or not usage["enforced"]:

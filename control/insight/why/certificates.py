@@ -53,11 +53,9 @@ def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
     secret = view.get(Secret, namespace, name)
     certificate = None if is_foreign(secret) else certificate_in(secret)
     if certificate is not None and certificate.at(URGENT_AT) < view.tls_time:
-        yield wrong(
-            f"has a certificate that is valid only until {rfc3339(certificate.not_after)}",
-            f"Secret {name} was not renewed",
-            "check that every member runs with --acme-email",
-        )
+        state = f"has a certificate that is valid only until {rfc3339(certificate.not_after)}"
+        remedy = "check that every member runs with --acme-email"
+        yield Explanation(grade=Grade.DEGRADED, state=state, cause=f"Secret {name} was not renewed", remedy=remedy)
 
 
 def presented(view: View, certificate: Certificate, host: str, namespace: str) -> Explanation:

@@ -84,7 +84,8 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain a claim's binding and any lack of space."""
     yield from _binding(view, claim)
     if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
-        yield shortage
+        has_room = shortage.grade is Grade.WRONG and capacity.used_percent(view, claim) < 100
+        yield replace(shortage, grade=Grade.NOTE) if has_room else shortage
 
 
 def _or_restore(text: str, namespace: str, name: str) -> Advice:

@@ -51,10 +51,10 @@ def suspected(view: View, pod: Pod) -> Iterator[Explanation]:
 
 def _addresses(view: View, pod: Pod) -> dict[tuple[graph.Key, str], Field | None]:
     return {
-        address: field
-        for field, value in errors.inputs(view, pod)
+        (service, "" if field.kind == "Secret" else port): field  # an answer may show the port
+        for field, value in graph.limited(errors.inputs(view, pod))
         if graph.is_program_input(field.path)
-        for address in graph.services_in(view, pod.namespace, str(value))
+        for service, port in graph.services_in(view, pod.namespace, str(value))
     }
 
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from typing import Any, Final
 
 from control.insight.why import graph, spelling
@@ -18,6 +17,7 @@ from steersman.types import Pod
 MAX_QUOTE_LENGTH: Final = 160  # characters
 MAX_LINE_LENGTH: Final = 2048  # characters of a line that are examined
 RECENT_LINES: Final = 8  # only the last lines are searched, because the program survived any earlier error
+MAX_NAMES: Final = 20  # the longest words of an error, which are compared with the names of settings
 MAX_SETTINGS: Final = 3
 _ERROR: Final = re.compile(
     r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
@@ -75,12 +75,11 @@ def inputs(view: View, pod: Pod) -> Iterator[tuple[Field, Any]]:
     """Yield the values in a pod's spec, and in the ConfigMaps, Secrets and account that it uses."""
     own = graph.key(view, "Pod", pod.namespace, pod.name)
     for path, value in graph.settings(view, own).items():
-        if not isinstance(value, dict | list):
-            yield Field(path.removeprefix("spec.")), value
+        yield Field(path.removeprefix("spec.")), value
     for target, entry in dict.fromkeys((use.target, use.source.get("key")) for use in graph.uses(view, own)):
         if target.resource.kind in ("ConfigMap", "Secret", "ServiceAccount") and target.name != "kube-root-ca.crt":
             for path, value in graph.settings(view, target).items():
-                if not isinstance(value, dict | list) and entry in (None, _name(path)):
+                if entry in (None, _name(path)):
                     yield Field(path, target.resource.kind, target.name), value
 
 
@@ -92,17 +91,18 @@ def _name(path: str) -> str:
 def mentioned(view: View, pod: Pod, error: str) -> list[Field]:
     """Return the settings of a pod that best match an error, by their values, their names and the error's class."""
     said = words(error[:MAX_LINE_LENGTH])
+    names = sorted(said, key=len)[-MAX_NAMES:]
     literals = words(_LITERAL.findall(error)) | {word for word in said if not word.isalpha()}
     classes = (parts for phrases, parts in GOVERNING.items() if any(map(error.lower().count, phrases.split("|"))))
     governing = [part for parts in classes for part in parts.split("|")]
     scores: dict[Field, int] = {}
-    for field, value in islice(inputs(view, pod), graph.MAX_FIELDS):
+    for field, value in graph.limited(inputs(view, pod)):
         if _NOISE.search(field.path) or (field.path.endswith("Mode") and value == 0o644):
             continue
         own, name = words(value), _name(field.path)
         is_whole = bool(own) and own <= said and str(value) in error and value not in ("sh", "/bin/sh", "bash")
         is_near = any(
-            spelling.is_similar(name, word) for word in said if len(name) > 2 and abs(len(word) - len(name)) < 2
+            spelling.is_similar(name, word) for word in names if len(name) > 2 and abs(len(word) - len(name)) < 2
         )
         leaf = field.path.rpartition(".")[2]
         is_governing = any(part in f"{field.path}={value}"[: len(field.path) + 8].lower() for part in governing)

@@ -26,6 +26,7 @@ from steersman_common.changes import Change, changes
 MAX_DEPTH: Final = 3  # dependencies of dependencies
 SHORTLY_S: Final = 900  # an earlier change is suspected only if the problem mentions it
 SETUP_S: Final = 10  # objects that were created this close together belong to one installation
+MAX_EDITS: Final = 5  # of one object, which may be suspected
 MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
 
@@ -131,18 +132,18 @@ def _edits(
 
     def is_mentioned(key: Key, change: Change) -> bool:
         paths = (path for place, path in places if place == key)
-        values = errors.words(change.before) ^ errors.words(change.after)
+        values = errors.words(str(change.before)[:1024]) ^ errors.words(str(change.after)[:1024])
         return any(path.startswith(change.path) or change.path.startswith(path) for path in paths) or bool(
             values & said
         )
 
     ranked = []
     for key in graph.related(view, [failing, subject, *(key for key, _ in places)]):
-        for edit in timeline.edits(view, key):
+        for edit in timeline.edits(view, key)[:MAX_EDITS]:
             is_later = (view.now - edit.write.time).total_seconds() < age_s - SETUP_S
             if edit.verb == "created" and not (is_later and key.resource.kind in graph.POLICIES):
                 continue
-            mentioned = [change for change in edit.differences if is_mentioned(key, change)]
+            mentioned = [change for change in edit.differences[:MAX_CHANGES] if is_mentioned(key, change)]
             is_named = bool(mentioned) or {key.name, key.resource.kind} <= said
             lead_s = ((began.time if began else view.now) - edit.write.time).total_seconds()
             precedes = 0 <= lead_s < SHORTLY_S and (problem.is_symptom or began is not None)
@@ -200,8 +201,8 @@ def _remedy(
             text = "correct that change, or restore the previous template, whose pod still works"
             return in_namespace(Fix(text, target, {"spec": {"template": template}}), edit.key.namespace)
     if problem.is_symptom or edit.verb == "deleted":
-        text = f"if the change to {edit.key} was a mistake, revert it"
-        return Fix(text, target, namespace=edit.key.namespace, command=f"steer undo {edit.revision}")
+        text = f"if the change to {edit.key} was a mistake, revert it, after this preview"
+        return Fix(text, target, namespace=edit.key.namespace, command=f"steer undo {edit.revision} --dry-run")
     return remedy
 
 

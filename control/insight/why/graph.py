@@ -6,7 +6,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -17,16 +17,18 @@ from control.store.interface import Cause
 from steersman_common.changes import walk
 from steersman_common.savedobjects import controller_of, core_kind, owner_uids
 
+T = TypeVar("T")
 WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "CronJob", "Job")
 POLICIES: Final = ("NetworkPolicy", "ResourceQuota", "LimitRange")  # they can affect every pod of their namespace
 MAX_RELATED: Final = 60  # objects
-MAX_FIELDS: Final = 2000  # of one object
-MAX_TEXT: Final = 16_384  # characters of a value that are searched
+MAX_FIELDS: Final = 1000  # of one object
+MAX_TEXT: Final = 8192  # characters of a value that are searched,
+MAX_TOTAL_TEXT: Final = 32_768  # and of all values of an object, or of a pod and its configuration
 RECENT_REVISIONS: Final = 20_000  # searched for deleted objects,
 RECENT_WRITES: Final = 500  # of which only the last ones by API clients are read
 _ALIASES: Final = {"claim": "persistentvolumeclaim", "volume": "persistentvolume", "imagepullsecrets": "secret"}
 _PROGRAM_INPUT: Final = re.compile(r"^data\b|\.(?:command|args)\[\d+\]$|\]\.value$|\.externalName$")
-_ADDRESS: Final = re.compile(r"(?<![\w.-])(?<![^/]/)(?<!^/)([a-z][a-z0-9.-]{0,252})(?::(\d{1,5}))?")
+_ADDRESS: Final = re.compile(r"(?<![\w.-])(?<![^/]/)(?<!^/)([a-z][a-z0-9.-]{0,252})(?::(\d{1,5})(?![\w@]))?")
 
 
 class Key(NamedTuple):
@@ -107,6 +109,15 @@ def settings(view: View, target: Key) -> dict[str, Any]:
         data = msgspec.convert(body.get("data") or {}, dict[str, bytes | None])
         body = {"data": {name: (value or b"").decode(errors="replace") for name, value in data.items()}}
     return dict(islice(walk(body), MAX_FIELDS))
+
+
+def limited(fields: Iterable[tuple[T, Any]]) -> Iterator[tuple[T, Any]]:
+    """Yield the fields with scalar values, as far as they may be searched."""
+    left = MAX_TOTAL_TEXT
+    for field, value in islice(fields, MAX_FIELDS):
+        if left > 0 and not isinstance(value, dict | list):
+            yield field, value[:MAX_TEXT] if isinstance(value, str) else value
+            left -= min(len(str(value)), MAX_TEXT)
 
 
 def uses(view: View, user: Key) -> Iterator[Use]:
@@ -204,8 +215,8 @@ def neighbours(view: View, origin: Key) -> list[Key]:
     for owner in document["metadata"].get("ownerReferences") or ():
         if view.resource(owner_kind := f"{owner['apiVersion']}/{owner['kind']}"):
             keys.append(key(view, owner_kind, namespace, owner["name"]))
-    for path in filter(is_program_input, fields):
-        keys += (service for service, _ in services_in(view, namespace, str(fields[path])))
+    for _, value in limited(field for field in fields.items() if is_program_input(field[0])):
+        keys += (service for service, _ in services_in(view, namespace, str(value)))
     if origin.resource.is_custom:
         keys += owned(view, origin)
     elif kind == "Service":

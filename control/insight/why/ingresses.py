@@ -11,7 +11,7 @@ from control.ingress.ingressclass import ADOPTED, CLASS_ANNOTATION, CONTROLLER, 
 from control.ingress.nginx.values import PREFIX
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, foreignsettings, requests, services
-from control.insight.why.explanation import Explanation, Grade, label, listed, warnings, wrong
+from control.insight.why.explanation import Explanation, Grade, label, listed, note, warnings, wrong
 from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import Document, View
 from control.registry.kinds.networking import ingress_backends
@@ -81,7 +81,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
         for address in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()
     ]
     obj = PartialObject.from_dict(ingress)
-    if not addresses:
+    if is_builtin and not addresses:
         yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, obj))
     route_name = f"ingress/{namespace}/{name}"
     request_faults, tried = requests.of_object(
@@ -152,7 +152,7 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
             cause = f"its class {chosen} belongs to the controller {controllers[chosen]}, not to the built-in one"
         else:
             cause = f"its class {chosen} does not exist"
-        yield wrong(
+        yield (note if chosen in controllers else wrong)(
             "may not be served" if chosen in controllers else "is not served",
             cause,
             f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}",

@@ -152,7 +152,7 @@ def _explain_refusal(
     """The cause and the remedy for a refusal of the eligible nodes."""
     noun = "node" if eligible.sum() == nodes.count else "eligible node"
     match refused.plugin:
-        case "NodeResourcesFit":
+        case "NodeResourcesFit" if pod.requests:
             return _insufficient_resources(view, nodes, pod, eligible, noun, workload)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & eligible)
@@ -160,7 +160,7 @@ def _explain_refusal(
                 return tied
             return f"node {listed(names)} is cordoned", advise("uncordon it", "steer uncordon {}", names[0])
         case "TaintToleration":
-            return _untolerated_taint(view, set(nodes.named(eligible)), pod)
+            return _untolerated_taint(view, set(nodes.named(eligible)), pod) or (refused.reason, "")
         case "NodeAffinity":
             return _unmatched_labels(view, nodes, pod, workload)
         case "NodePorts":
@@ -225,8 +225,10 @@ def _insufficient_resources(
     )
 
 
-def _untolerated_taint(view: View, eligible: set[str], pod: PodInfo) -> Reason:
+def _untolerated_taint(view: View, eligible: set[str], pod: PodInfo) -> Reason | None:
     taints = {node.name: untolerated(pod, node.spec.taints) for node in view.list(Node) if node.name in eligible}
+    if not any(taints.values()):
+        return None
     key = mode(taint.key for taint in taints.values() if taint)
     names = [name for name, taint in taints.items() if taint and taint.key == key]
     if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):

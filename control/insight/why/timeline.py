@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
 import msgspec
@@ -18,7 +18,8 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman_common.changes import Change
 
-MAX_WRITES: Final = 100  # the most versions of one object that are decoded
+MAX_WRITES: Final = 100  # the most versions of one object that are decoded,
+MAX_BYTES: Final = 1 << 20  # and their total size, unless there are only two
 # The metadata that affects how an object behaves.
 ACTIVE_METADATA: Final = {
     **dict.fromkeys(("Node", "Namespace", "Pod"), "metadata.labels"),
@@ -48,9 +49,18 @@ class Edit(NamedTuple):
         )
 
 
-def edits(view: View, key: Key) -> Iterator[Edit]:
-    """Yield an object's edits, newest first. An object that was deleted and created again counts as changed."""
-    writes = view.writes(*key)[:MAX_WRITES]
+def _newest(writes: Sequence[PastWrite]) -> Sequence[PastWrite]:
+    sizes = accumulate(len(write.kv.value) for write in writes[:MAX_WRITES])
+    return writes[: max(2, sum(size <= MAX_BYTES for size in sizes))]
+
+
+@per_view
+def edits(view: View, key: Key) -> list[Edit]:
+    """Return an object's edits, newest first. An object that was deleted and created again counts as changed."""
+    return list(_edits(key, _newest(view.writes(*key))))
+
+
+def _edits(key: Key, writes: Sequence[PastWrite]) -> Iterator[Edit]:
     if writes and writes[0].deleted:
         request = story.deletion_request(writes)
         if story.is_person(request.cause.actor):
@@ -78,7 +88,7 @@ def _has_effect(key: Key, path: str) -> bool:
 def onset(view: View, key: Key) -> PastWrite | None:
     """Return the write since which an object is unhealthy. None if it is healthy, or reports no health."""
     first = None
-    for write in view.current_writes(*key)[:MAX_WRITES]:
+    for write in _newest(view.current_writes(*key)):
         healthy = _is_healthy(msgspec.json.decode(write.kv.value))
         if healthy:
             break
@@ -97,7 +107,7 @@ def _is_healthy(document: Document) -> bool | None:
 @per_view
 def last_reboot(view: View, node: str) -> dt.datetime | None:
     """Return when a node first reported its current boot ID, if the history has an earlier one."""
-    writes = view.current_writes(*graph.key(view, "Node", "", node))[:MAX_WRITES]
+    writes = _newest(view.current_writes(*graph.key(view, "Node", "", node)))
     statuses = ((write.time, msgspec.json.decode(write.kv.value).get("status", {})) for write in writes)
     boots = ((time, status.get("nodeInfo", {}).get("bootID")) for time, status in statuses)
     return next((time for (time, boot), (_, earlier) in pairwise(boots) if earlier and boot != earlier), None)

@@ -114,7 +114,8 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
 
 def _as_url_fault(owner: Document, reason: Explanation, state: str) -> Explanation:
     """Restate an object's fault as the reason why a URL fails."""
-    return replace(reason, state=state, cause=f"{_title(owner)} {reason.state}: {reason.cause}")
+    grade = Grade.WRONG if reason.grade is Grade.NOTE else reason.grade
+    return replace(reason, grade=grade, state=state, cause=f"{_title(owner)} {reason.state}: {reason.cause}")
 
 
 def _success(request: Request, route: Route, owner: Document) -> Explanation:

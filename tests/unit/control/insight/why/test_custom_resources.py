@@ -1,5 +1,7 @@
 """Custom resources are explained by their conditions and by what they own."""
 
+import random
+
 import pytest
 
 from tests.unit.control.api.customresources.test_serving import cluster, cron_tab, definition  # noqa: F401 - a fixture
@@ -44,3 +46,38 @@ async def test_the_deepest_failure_is_the_cause_and_is_listed_once(client):
     await client.create(child)
     assert "no version 99 (see CronTab b: spec.version=99)" in (await client.why("crontabs", "a")).cause
     assert [problem.object.name for problem in (await client.problems("default")).problems] == ["b"]
+
+
+async def test_no_content_breaks_the_list(client):
+    rng = random.Random(1)
+    names = [
+        "name",
+        "kind",
+        "key",
+        "items",
+        "namespace",
+        "secretName",
+        "secretRef",
+        "template",
+        "spec",
+        "selector",
+        "data",
+        "args",
+        "type",
+        "status",
+        "message",
+    ]
+
+    def anything(depth):
+        scalar = rng.choice([1, True, "", "Pod", "CronTab", "c1", "False", "2026-01-01", 1.5])
+        return (
+            rng.choice([scalar, [anything(depth - 1)], {name: anything(depth - 1) for name in rng.sample(names, 4)}])
+            if depth
+            else scalar
+        )
+
+    for number in range(60):
+        odd = {name: anything(1) for name in ("reason", "message", "lastTransitionTime")}
+        status = {"phase": anything(1), "conditions": [{"type": "Ready", "status": "False", **odd}, anything(2)]}
+        await client.create(cron_tab(f"c{number}") | {"spec": anything(3), "data": anything(2), "status": status})
+    assert (await client.problems("default")).problems

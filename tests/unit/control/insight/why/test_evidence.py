@@ -5,6 +5,7 @@ import base64
 import pytest
 
 from control.insight.why import overview
+from control.registry import REGISTRY
 from steersman.clock import rfc3339
 from steersman_common.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.test_hazards import RUNNING, cluster
@@ -144,3 +145,31 @@ def test_a_claim_that_nothing_mounts_is_a_note():
     world = World()
     world.put(pod(ready=True, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]))
     assert listing(world).notes[0].cause == "no container mounts volume v (PersistentVolumeClaim data)"
+
+
+def test_a_reader_of_pods_learns_nothing_about_other_objects():
+    quiet, busy = (configured("ConfigMap", "plain", value) for value in ("plain", "web:81"))
+    for document in (
+        node(),
+        node(unschedulable=True),
+        service(WEB),
+        service(WEB) | {"metadata": {"name": "db", "namespace": "b"}},
+    ):
+        busy.put(document)
+    busy.delete("Service", "web")
+    answers = set()
+    for world in (quiet, busy):
+        world.logs["web"] = ["cannot connect to web:80 or db.b.svc:81"]
+        world.forbidden = {resource.plural for resource in REGISTRY.by_prefix.values()} - {"pods"}
+        answer = world.why("Pod", "web")
+        answers.add((texts(answer), answer.hidden, answer.looked_at))
+    assert len(answers) == 1
+
+
+def test_no_part_of_a_secret_is_shown_as_a_port_or_through_an_annotation():
+    world = configured("Secret", "web:4711")
+    world.change(
+        "Secret", "app", metadata={"annotations": {"kubectl.kubernetes.io/last-applied-configuration": "4711"}}
+    )
+    world.put(service(WEB))
+    assert b"4711" not in world.why("Pod", "web").encode()

@@ -87,7 +87,7 @@ def test_an_ingress_that_another_controller_gave_an_address():
     world.change("Ingress", "shop", metadata={"annotations": {"kubernetes.io/ingress.class": "alb"}})
     assert not severities(world)
     world.change("Ingress", "shop", status={})
-    assert severities(world) == ["critical"]
+    assert world.why("Ingress", "shop").severity == "info"
 
 
 def test_the_default_certificate_is_a_warning():

@@ -50,7 +50,7 @@ def test_a_full_claim_is_named_for_itself_and_for_the_pod_that_crashes() -> None
     world = with_claim(98)
     world.put(pod(state=crashed(1), **MOUNTED))
     for answer in (world.why(CLAIM, "notes"), world.why("Pod", "web")):
-        assert answer.state == "wrong"
+        assert answer.severity == ("critical" if answer.object.kind == "Pod" else "info")
         assert "PersistentVolumeClaim notes is 98% full" in answer.cause
         assert '"storage":"400Mi"' in answer.remedy
     world.put(pod(ready=True, **MOUNTED))
@@ -65,7 +65,7 @@ def test_a_full_claim_is_not_blamed_for_other_failures() -> None:
 
 
 def test_only_an_enforced_size_can_be_full_and_only_some_classes_can_expand() -> None:
-    assert with_claim(94).why(CLAIM, "notes").state == "fine"
+    assert [with_claim(used).why(CLAIM, "notes").severity for used in (94, 100)] == ["", "critical"]
     assert with_claim(99, enforced=False).why(CLAIM, "notes").state == "fine"
     assert "cannot be expanded" in with_claim(95, expandable=False).why(CLAIM, "notes").remedy
 
