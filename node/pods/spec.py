@@ -201,5 +201,6 @@ def security(
         unmasked_proc=context.proc_mount == "Unmasked",
         apparmor=apparmor.type,
         apparmor_profile=apparmor.localhost_profile,
+        apparmor_optional=apparmor is default_apparmor and apparmor.type != default,
         selinux=label if any(label) else None,
     )

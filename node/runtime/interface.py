@@ -243,6 +243,7 @@ class Security:
     image_groups: bool = True  # whether the groups that the image's /etc/group gives the user count
     apparmor: str = "Unconfined"  # or RuntimeDefault, or Localhost
     apparmor_profile: str = ""  # for Localhost, the name of a loaded profile
+    apparmor_optional: bool = False  # nobody asked for RuntimeDefault, so a host that cannot load it runs without it
     selinux: tuple[str, str, str, str] | None = None  # user, role, type and level; empty ones are the host's defaults
 
 

@@ -64,6 +64,7 @@ def test_the_agent_loads_a_removed_default_profile_again_and_its_containers_get_
     lab.apply(pod("strict", script, container={"securityContext": security}), namespace=namespace)
     lab.wait_ready(namespace, "strict")
     assert DEFAULT_PROFILE in eventually(lambda: lab.log(namespace, "strict"), "it prints its label")[0]
+    assert DEFAULT_PROFILE in lab.in_pod(namespace, "strict", LABEL)
     lab.in_pod(namespace, "strict", "sleep 600 & cat /proc/$!/environ /proc/1/environ && kill $! && kill -URG 1")
     lab.client.delete(Pod, "strict", namespace, grace=3600)
     eventually(lambda: "terminated" in lab.log(namespace, "strict"), "the runtime's signal arrives")

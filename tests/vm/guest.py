@@ -15,9 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
 
-from tests.vm.cache import ROOT, cached, run
-
 from tests.vm import image, mirror
+from tests.vm.cache import ROOT, cached, run
 from tests.world import World, names
 
 T = TypeVar("T")
@@ -46,7 +45,7 @@ done
 ssh-keygen -A
 systemctl mask {{apt-daily,apt-daily-upgrade,apt-listchanges,dpkg-db-backup,e2scrub_all,fstrim,man-db}}.timer
 systemctl mask getty@tty1 serial-getty@ttyS0 getty-static
-/lib/systemd/systemd-update-done
+[ ! -e /lib/systemd/systemd-update-done ] || /lib/systemd/systemd-update-done
 """
 PREPARE = f"""
 cp /mnt/0/ca.crt /usr/local/share/ca-certificates/world.crt; cat /mnt/0/ca.crt >>/etc/ssl/certs/ca-certificates.crt

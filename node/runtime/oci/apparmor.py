@@ -7,12 +7,15 @@ signals of runc and crun on hosts with AppArmor 4, so that containers cannot be 
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import shutil
 from pathlib import Path
 from typing import Final
 
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure, Security
+
+log = logging.getLogger(__name__)
 
 ENABLED = Path("/sys/module/apparmor/parameters/enabled")
 LOADED_PROFILES = Path("/sys/kernel/security/apparmor/profiles")  # lines of "name (mode)"
@@ -83,7 +86,13 @@ async def profile_for(security: Security) -> str:
     if security.apparmor != "RuntimeDefault" or security.privileged or host_problem():
         return ""
     if not await asyncio.to_thread(_is_loaded, DEFAULT_PROFILE):  # a restart of apparmor.service can unload it
-        await _load_default()
+        try:
+            await _load_default()
+        except RuntimeFailure as error:
+            if not security.apparmor_optional:
+                raise
+            log.warning("a container that names no AppArmor profile runs unconfined: %s", error)
+            return ""
     return DEFAULT_PROFILE
 
 

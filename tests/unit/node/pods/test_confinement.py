@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from node.pods.spec import security
+from node.runtime.interface import RuntimeFailure
 from node.runtime.oci import apparmor, selinux
 from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import Pod
@@ -57,6 +58,25 @@ async def test_an_older_cluster_gets_only_the_defaults_that_it_adopts(
     await node.start(pod())
     (spec,) = node.host.runtime.specs.values()
     assert (spec.security.apparmor, spec.open_files, spec.security.seccomp) == (*expected, "Unconfined")
+
+
+async def test_a_refused_default_profile_stops_only_the_containers_that_must_have_it(
+    pod: Any, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(apparmor, "is_enabled", lambda: True)
+    monkeypatch.setattr(apparmor, "LOADED_PROFILES", Path("/dev/null"))
+    monkeypatch.setattr(apparmor, "PARSER", "false")
+
+    async def profile(*, hardened: bool = False, **context: Any) -> str:
+        decoded = Pod.from_dict(pod(securityContext=context))
+        merged = security(decoded, decoded.spec.containers[0], confine_by_default=hardened, apparmor_by_default=True)
+        return await apparmor.profile_for(merged)
+
+    assert await profile() == ""
+    assert "runs unconfined" in caplog.text
+    for required in (profile(hardened=True), profile(appArmorProfile={"type": "RuntimeDefault"})):
+        with pytest.raises(RuntimeFailure, match="cannot load the profile"):
+            await required
 
 
 async def test_an_agent_learns_the_default_from_the_cluster_and_keeps_it_over_a_restart(tmp_path: Path) -> None:

@@ -118,5 +118,8 @@ async def test_the_forecast_names_the_pods_that_apparmor_would_restrict():
     for name, context in {"fuse": mounts, "web": {}, **exempt}.items():
         spec = {"containers": [{"name": "c", "image": "i", "securityContext": context}]}
         await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    metadata = {"name": "annotated", "annotations": {"container.apparmor.security.beta.kubernetes.io/c": "unconfined"}}
+    spec = {"containers": [{"name": "c", "image": "i", "securityContext": mounts}]}
+    await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
     (row,) = (row for row in (await review(client))["defaults"] if row["name"] == "apparmor-profile")
     assert [effect.split()[0] for effect in row["forecast"]] == ["pod/fuse"]
