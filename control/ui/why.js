@@ -1,6 +1,6 @@
 // The answers of `steer why`: what is wrong, its cause, and the fix.
 
-import { html } from './vendor/htm-preact.js'
+import { html, useRef } from './vendor/htm-preact.js'
 import { canAct, openAction } from './actions/dialog.js'
 import { get } from './api.js'
 import { apiPath } from './discovery.js'
@@ -12,6 +12,7 @@ import { scope, store } from './store.js'
 const POLL_MS = 30000 // for problems that show in no status
 const OVERVIEW_APART_MS = 5000 // at least, because the member examines every workload
 const OUTCOME_POLL_MS = 3000
+const STABLE_MS = 6000 // a container without probes is ready for a moment, even if it then crashes
 const REPLACED_KINDS = ['Pod', 'ReplicaSet', 'Job'] // a fix to their workload creates new ones
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'new', wrong: 'bad', fine: 'ok', gone: 'done' } // by severity or state
 
@@ -19,8 +20,6 @@ export const levelOf = ({ severity, state }) => LEVELS[severity || state] || 'ne
 
 // A clause can start with a name, whose case must stay.
 const sentence = (clause) => clause.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase()).replace(/[^.:]$/, '$&.')
-
-const causeOf = ({ cause, undecided }) => sentence(undecided ? `The cause is not known. Evidence: ${cause}` : cause)
 
 // The explanation on an object's page.
 export function Why({ parts, object, about, pods }) {
@@ -67,7 +66,7 @@ export function ProblemRow({ answer }) {
   const { problem, cause, object, patch, findings } = answer
   return html`<details class="problem-row">
     <summary>
-      <${Mark} level=${levelOf(answer)} /><span>${problem} ${cause && html`<span class="cause">${causeOf(answer)}</span>`}</span>
+      <${Mark} level=${levelOf(answer)} /><span>${problem} ${cause && html`<span class="cause">Cause: ${cause}</span>`}</span>
       ${patch && canAct() && html`<small class="pill">Fix available</small>`}<${Icon} name="chevron" />
     </summary>
     <${CauseAndFix} answer=${answer} affected=${findings}>
@@ -81,7 +80,7 @@ function CauseAndFix({ answer, affected, children }) {
   const canFix = patch && canAct()
   return html`<div class="diagnosis">
     <dl>
-      ${cause && html`<dt>Cause</dt><dd>${causeOf(answer)}</dd>`}
+      ${cause && html`<dt>Cause</dt><dd>${sentence(cause)}</dd>`}
       ${affected?.length > 0 && html`<dt>Affects</dt><dd><${Findings} items=${affected} namespace="" /></dd>`}
       ${(fix || command) && html`<dt>Fix</dt><dd>${fix && sentence(fix)}${command && !canFix && html`<${CommandLine} text=${command} />`}</dd>`}
     </dl>
@@ -94,12 +93,19 @@ function Outcome({ before: { object, patch, cause } }) {
   const isReplaced = REPLACED_KINDS.includes(object.kind) && ['apps/v1', 'batch/v1'].includes(patch.object.apiVersion)
   const subject = isReplaced ? patch.object : object
   const path = apiPath([...place(subject), subject.namespace, subject.name])
-  const { value: answer, message } = usePolled(() => get(`/why${path}`), [], OUTCOME_POLL_MS)
-  if (!answer) return html`<p class="faint">${message || 'Checking whether the problem is gone…'}</p>`
-  const isGone = answer.state === 'fine' && answer.cause !== cause
-  return html`<p aria-live="polite">
-    <${Mark} level=${levelOf(answer)} />${isGone ? 'The problem is gone.' : `Not fixed yet: ${answer.answer}`}
-  </p>`
+  const failedAt = useRef(Date.now())
+  const ask = async () => {
+    const answer = await get(`/why${path}`)
+    if (answer.state !== 'fine' || answer.cause === cause) {
+      failedAt.current = Date.now()
+      return [levelOf(answer), `Not fixed yet: ${answer.answer}`]
+    }
+    if (Date.now() - failedAt.current < STABLE_MS) return null
+    return [levelOf(answer), answer.severity ? `The original problem is gone, but: ${answer.answer}` : 'The problem is gone.']
+  }
+  const { value, message } = usePolled(ask, [], OUTCOME_POLL_MS)
+  const [level, text] = message ? ['warn', message] : value || ['new', 'Checking whether the problem is gone…']
+  return html`<p aria-live="polite"><${Mark} level=${level} />${text}</p>`
 }
 
 function openFix(answer) {

@@ -72,17 +72,17 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
 
 async def wait_for_repair(
     ask: Callable[[], Awaitable[Answer]], before: Answer, timeout: float, clock: Clock
-) -> Answer | None:
-    """Ask until the problem has been gone for `STABLE_S`, and return None. After `timeout`, return the last answer."""
+) -> tuple[bool, Answer]:
+    """Ask until the problem has been gone for `STABLE_S`. Return whether that happened in time, and the last answer."""
     failed_at = started = clock.monotonic()
     while True:
         answer = await ask()
         if answer.state != "fine" or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
             failed_at = clock.monotonic()
             if failed_at - started >= timeout:
-                return answer
+                return False, answer
         elif clock.monotonic() - failed_at >= STABLE_S:
-            return None
+            return True, answer
         await asyncio.sleep(POLL_S)
 
 

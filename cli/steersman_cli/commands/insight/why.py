@@ -225,12 +225,15 @@ def _report_outcome(
     click.echo(
         f"Waiting up to {human_duration(timeout)} for the problem to go away. Ctrl-C keeps the change.", err=True
     )
-    remaining = session.run(lambda api: wait_for_repair(lambda: ask(api), before, timeout, SystemClock()))
-    if remaining is None:
+    is_gone, after = session.run(lambda api: wait_for_repair(lambda: ask(api), before, timeout, SystemClock()))
+    if is_gone and not after.severity:
         click.secho("The problem is gone.", fg="green", bold=True)
         return
-    _print_parts(remaining)
-    outcome = "a problem remains" if remaining.state == "wrong" else "its effect is not confirmed"
+    _print_parts(after)
+    if is_gone:
+        click.secho("The original problem is gone, but check the note above.", fg="yellow", bold=True)
+        return
+    outcome = "a problem remains" if after.state == "wrong" else "its effect is not confirmed"
     raise click.ClickException(f"the change was made, but {outcome} after {human_duration(timeout)}: see above")
 
 
@@ -241,8 +244,7 @@ def _print_parts(answer: Answer) -> None:
         click.secho(printable(answer.answer), fg=colour, bold=True)
         return
     first = "Problem:" if answer.state == "wrong" else "State:"
-    cause = f"not known. Evidence: {answer.cause}" if answer.undecided and answer.cause else answer.cause
-    for heading, text in ((first, answer.problem), ("Cause:", cause), ("Fix:", answer.fix)):
+    for heading, text in ((first, answer.problem), ("Cause:", answer.cause), ("Fix:", answer.fix)):
         if text:
             wrapped = textwrap.wrap(
                 printable(text), _width() - len(INDENT), break_on_hyphens=False, break_long_words=False
@@ -261,7 +263,8 @@ def _print_problems(problems: Sequence[Answer]) -> None:
             rows.append([problem.severity, "", "cluster", printable(problem.cause)])
             continue
         others = f" (+{len(problem.findings)})" if problem.findings else ""
-        text = ("cause not known: " if problem.undecided else "") + printable(problem.cause or problem.problem)
+        text = printable(problem.cause or problem.problem)
+        text = f"cause {text}" if text.startswith("not known") else text
         severity = "note" if problem.state == "fine" else problem.severity
         rows.append([severity, about.namespace, f"{about.kind.lower()}/{about.name}{others}", " ".join(text.split())])
     for line in aligned(rows):

@@ -85,13 +85,15 @@ async def test_a_repair_must_last(answers: list[Answer], is_repaired: bool, monk
         clock.advance(2)
         return next(replies)
 
-    assert (await fix.wait_for_repair(ask, answer("fine", cause="it is paused"), 60, clock) is None) == is_repaired
+    assert (await fix.wait_for_repair(ask, answer("fine", cause="it is paused"), 60, clock))[0] == is_repaired
 
 
 def test_evidence_and_notes_are_not_printed_as_causes(capsys: pytest.CaptureFixture[str]) -> None:
-    symptom = answer("wrong", severity="critical", problem="0 of 1 pod ready", cause="it exits", undecided=True)
+    symptom = answer(
+        "wrong", severity="critical", problem="0 of 1 pod ready", cause="not known. Evidence: it exits", undecided=True
+    )
     why.print_answer(symptom, [])
     why.print_answer(answer("wrong", problems=(symptom,), notes=(answer("fine", cause="it is paused"),)), [])
     printed = " ".join(capsys.readouterr().out.split())
     assert "Cause: not known. Evidence: it exits" in printed
-    assert "critical pod/web cause not known: it exits note pod/web it is paused" in printed
+    assert "critical pod/web cause not known. Evidence: it exits note pod/web it is paused" in printed
