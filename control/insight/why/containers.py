@@ -293,7 +293,8 @@ class _Container:
             )
         if ended.reason == "StartError":
             error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
-            return symptom("", f"{self.title} can't be started: {error}", fix, *self._fields("image"), error=error)
+            fields = self._fields("command", "image") if "exec" in error else []
+            return replace(wrong("", f"{self.title} can't be started: {error}", fix, *fields), error=error)
         observed = f"{self.title} " + (
             f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
         )

@@ -43,6 +43,8 @@ GOVERNING: Final = {
     "auth|password|credential|login|401": "pass|token]|token=|user]|user=|username|secretkeyref.key",
     "serviceaccount|service token|forbidden": "automountserviceaccounttoken=false|serviceaccountname",
     "timed out after|deadline exceeded": "timeoutseconds",
+    "statuscode": "httpget.path",
+    "ssl|tls": "scheme=https",
     "no space": "sizelimit|storage=",
     "tcp://": "enableservicelinks=true",
 }
@@ -97,7 +99,7 @@ def mentioned(view: View, pod: Pod, error: str) -> list[Field]:
     governing = [part for parts in classes for part in parts.split("|")]
     scores: dict[Field, int] = {}
     for field, value in graph.limited(inputs(view, pod)):
-        if _NOISE.search(field.path) or (field.path.endswith("Mode") and value == 0o644):
+        if _NOISE.search(field.path) or value == "HTTP" or (value == 0o644 and "exec" not in said):
             continue
         own, name = words(value), _name(field.path)
         is_whole = bool(own) and own <= said and str(value) in error and value not in ("sh", "/bin/sh", "bash")

@@ -26,6 +26,8 @@ from steersman_common.changes import Change, changes
 MAX_DEPTH: Final = 3  # dependencies of dependencies
 SHORTLY_S: Final = 900  # an earlier change is suspected only if the problem mentions it
 SETUP_S: Final = 10  # objects that were created this close together belong to one installation
+# These decide whether and where a pod starts, so their changes do not explain a pod that has a node.
+ADMITTING: Final = ("Node", "Namespace", "ResourceQuota", "LimitRange")
 MAX_EDITS: Final = 5  # of one object, which may be suspected
 MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
@@ -147,6 +149,7 @@ def _edits(
             is_named = bool(mentioned) or {key.name, key.resource.kind} <= said
             lead_s = ((began.time if began else view.now) - edit.write.time).total_seconds()
             precedes = 0 <= lead_s < SHORTLY_S and (problem.is_symptom or began is not None)
+            precedes &= not (key.resource.kind in ADMITTING and problem.pod and problem.pod.spec.node_name)
             ordered = sorted(edit.differences, key=lambda change: change not in mentioned)
             ranked.append((2 * is_named + precedes, edit._replace(differences=ordered)))
     ranked.sort(key=lambda entry: (-entry[0], -entry[1].revision))

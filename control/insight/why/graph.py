@@ -149,7 +149,7 @@ def custom_kinds(view: View) -> list[str]:
 def service_of(host: str, namespace: str) -> tuple[str, str] | None:
     """The namespace and name of the Service that a host name stands for. None for a name outside the cluster."""
     name, _, domain = host.rstrip(".").partition(".")
-    if domain in ("", namespace):
+    if domain in ("", namespace, "cluster.local", "svc.cluster.local"):
         return namespace, name
     other, _, suffix = domain.partition(".")
     return (other, name) if suffix in ("svc", "svc.cluster.local") else None

@@ -173,3 +173,10 @@ def test_no_part_of_a_secret_is_shown_as_a_port_or_through_an_annotation():
     )
     world.put(service(WEB))
     assert b"4711" not in world.why("Pod", "web").encode()
+
+
+def test_a_cordon_is_not_suspected_of_a_crash():
+    world = World()
+    for document in (node(), node(unschedulable=True), pod(state=crashed(1))):
+        world.put(document)
+    assert "Node" not in world.why("Pod", "web").answer
