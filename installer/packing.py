@@ -215,7 +215,7 @@ def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> Non
     pip: list[str] = [sys.executable, "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps"]
     pip += ["--only-binary=:all:", f"--python-version={target.python}"]
     pip += [f"--platform={tag}_{target.architecture}" for tag in tags]
-    with tempfile.TemporaryDirectory() as wheels:
+    with tempfile.TemporaryDirectory(dir=site.parent) as wheels:
         requirements = Path(wheels, "requirements.txt")
         entries = target.locked(lock_file).items()
         requirements.write_text("\n".join(" --hash=".join([pin, *hashes]) for pin, hashes in entries))
@@ -251,7 +251,7 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
     """Create a release with an archive's Steersman, for another platform. Raises InstallError."""
     source = Release.of_archive(archive)
     site = _create_environment(directory, source.for_platform(target))
-    with tempfile.TemporaryDirectory() as unpacked:
+    with tempfile.TemporaryDirectory(dir=directory) as unpacked:
         run("tar", "-xzf", archive, "-C", unpacked)
         source_site = source.platform.site_packages(Path(unpacked))
         for package in source_site.glob("steersman*"):
@@ -268,7 +268,9 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
 def build(output: Path, target: Platform, source: Path | None = None) -> Release:
     """Write a release archive, from the running installation or from the archive `source`. Raises InstallError."""
     os.umask(0o022)
-    with tempfile.TemporaryDirectory() as work:
+    output.parent.mkdir(parents=True, exist_ok=True)
+    # Debian 13 keeps /tmp in memory, and a release would take a third of a small host's.
+    with tempfile.TemporaryDirectory(prefix=f"{output.name}.", dir=output.parent.resolve()) as work:
         directory = Path(work, "release")
         if source is not None:
             convert(source, directory, target)
@@ -280,7 +282,6 @@ def build(output: Path, target: Platform, source: Path | None = None) -> Release
         if target.python == Platform.native().python:
             run(sys.executable, "-m", "compileall", "-qq", "-j", "0", directory / "lib", check=False)
             (directory / COMPILED_FILE).touch()
-        output.parent.mkdir(parents=True, exist_ok=True)
         partial = output.with_name(f"{output.name}.{os.getpid()}.part")
         # Level 1 is a tenth larger, and takes a quarter of the time. GNU's format has no extended attributes.
         with tarfile.open(partial, "w:gz", compresslevel=1, format=tarfile.GNU_FORMAT) as tar:

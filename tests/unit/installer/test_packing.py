@@ -50,3 +50,15 @@ def test_steer_starts_in_a_converted_archive_of_either_layout(package, tmp_path,
     packing.convert(Path(shutil.make_archive(source, "gztar", source)), converted, target)
     command = [sys.executable, "-S", converted / "bin" / "steer"]
     assert subprocess.check_output(command, env={"PYTHONPATH": target.site_packages(converted)}) == b"started\n"
+
+
+def test_a_release_is_not_unpacked_in_tmp_which_may_be_in_memory(tmp_path, monkeypatch):
+    source, target = tmp_path / "source", Platform("3.13", "aarch64")
+    source.mkdir()
+    (source / "VERSION").write_text("0.4.0\npython3.11 x86_64\nabc\n")
+    archive = Path(shutil.make_archive(source, "gztar", source))
+    monkeypatch.setattr(packing, "run", lambda *_arguments, **_options: "")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "unusable"))
+    output = tmp_path / "build" / "release.tar.gz"
+    assert packing.build(output, target, archive).platform == target
+    assert list(output.parent.iterdir()) == [output]
