@@ -1,8 +1,7 @@
-"""Measures the time from load to a new pod, with default and short intervals, compared with manual scaling.
+"""Measures the time from load to a new pod, with the default settings and without `fast-scale-up`.
 
-A pod starts to use 200% of its CPU request, with a target of 50%. A second pod is Ready after at most the agent's
-metrics interval, the autoscaler's period and the pod's startup time. Rounds start at arbitrary points in those
-intervals, so the slowest round is reported.
+A pod starts to use 200% of its CPU request, with a target of 50%. The load begins just after a round of the autoscaler.
+The slowest repetition is reported.
 """
 
 from __future__ import annotations
@@ -10,16 +9,16 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from bench.harness import CLOCK, Figure, running_lab
+from bench.harness import CLOCK, Figure, at_most, running_lab
 from bench.pods import IMAGE
+from control.controllers.workloads.podautoscaler import SYNC_S
 from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.streams import run as execute
 from steersman.types import Deployment, Pod
+from steersman_common import surges
 
-QUICK_CONTROL, QUICK_NODE = ("--autoscaler-sync-period=1s",), ("--metrics-interval=1s",)
-DEFAULT_LIMIT_S, QUICK_LIMIT_S = 45.0, 10.0
-DEFAULT_ROUNDS, QUICK_ROUNDS = 2, 5
+ROUNDS, ROUND_LIMIT_S = 2, 180
 WORK = "until [ -e /busy ]; do sleep 0.2; done; while :; do :; done"
 BEGIN = ["touch", "/busy"]
 AUTOSCALER = "autoscaling/v2/HorizontalPodAutoscaler"
@@ -71,6 +70,7 @@ async def _round(client: AsyncClient) -> tuple[float, float]:
     while len(pods := list((await client.list(Pod, "default")).items)) > 1:
         await asyncio.sleep(0.05)
     await client.apply([autoscaler])
+    await asyncio.sleep(SYNC_S)  # load on a younger pod is taken for its start-up
     while not any("resource" in metric for metric in await _current_metrics(client)):
         await asyncio.sleep(0.1)
     done = await execute(client, pods[0].name, BEGIN, namespace="default")
@@ -85,23 +85,19 @@ async def _current_metrics(client: AsyncClient) -> list[dict[str, Any]]:
     return autoscaler["status"].get("currentMetrics") or []
 
 
-async def _slowest(topology: Topology, rounds: int) -> tuple[float, float]:
-    async with AsyncClient.connect(topology.name) as client:
-        timings = [await _round(client) for _ in range(rounds)]
+async def _slowest(topology: Topology, *, fast: bool) -> tuple[float, float]:
+    async with AsyncClient.connect(topology.name) as client, asyncio.timeout(ROUNDS * ROUND_LIMIT_S):
+        setting = {surges.ENABLED: str(fast).lower()}
+        await client.patch("namespaces", "kube-system", {"metadata": {"annotations": setting}})
+        timings = [await _round(client) for _ in range(ROUNDS)]
     return max(load for load, _ in timings), max(hand for _, hand in timings)
 
 
-def _figure(label: str, rounds: int, limit: float, control: tuple[str, ...] = (), node: tuple[str, ...] = ()) -> Figure:
-    with running_lab(1, 1, control_flags=control, node_flags=node) as topology:
-        by_load, by_hand = asyncio.run(_slowest(topology, rounds))
-    reach = f"≤ {limit:g} s"
-    return Figure(
-        f"load to a second pod Ready, {label}", by_load, "s", "scaled by hand", by_hand, reach, by_load <= limit
-    )
-
-
 def run() -> list[Figure]:
+    with running_lab(1, 1) as topology:
+        fast, by_hand = asyncio.run(_slowest(topology, fast=True))
+        periodic, _ = asyncio.run(_slowest(topology, fast=False))
     return [
-        _figure("measured and looked at every second", QUICK_ROUNDS, QUICK_LIMIT_S, QUICK_CONTROL, QUICK_NODE),
-        _figure("both every 15 s", DEFAULT_ROUNDS, DEFAULT_LIMIT_S),
+        at_most("load to a second pod Ready", fast, "s", 0.33, beside="without fast-scale-up", beside_value=periodic),
+        Figure("a second pod Ready, scaled by hand", by_hand, "s"),
     ]

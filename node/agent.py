@@ -142,6 +142,7 @@ class Agent:
             "CSI republishing": partial(parts.csi.republish, parts.workers.refresh_volumes),
             "CSI attach limits": parts.csi.recount,
             "usage sampling": parts.sampler.run,
+            "CPU surges": parts.surge_watch.run,
             "session": partial(parts.control.run, self),
             "network self-test": parts.data_plane.network.health.run,
         }

@@ -33,6 +33,7 @@ from node.metrics.claims import ClaimUsage
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import Sampler
+from node.metrics.surges import SurgeWatch
 from node.metrics.usage import Reader, Size
 from node.network.networking import MakeNetwork
 from node.nodestatus import Observer, allocatable
@@ -296,6 +297,8 @@ class Parts:
             self.claim_usage.samples,
             self.workers.record_oom_kill,
         )
+        self.surge_watch = SurgeWatch(self.sampler, self.host_stats, self.clock, self.control.send, self.sleep)
+        self.control.on_cpu_thresholds = self.surge_watch.follow
 
     def _build_endpoints(self) -> None:
         """The kubelet's endpoints (metrics, stats, configz), and the streams for logs, exec and port-forward."""

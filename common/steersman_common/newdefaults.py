@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from steersman_common import foreign, nodebalancer, podsources, trash, versions
+from steersman_common import foreign, nodebalancer, podsources, surges, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
 
@@ -44,6 +44,9 @@ DEFAULTS: Final = {
         nodebalancer.ENABLED,
         "true",
         "If the cluster has no address pool, LoadBalancer Services are served at the nodes' own addresses",
+    ),
+    "fast-scale-up": Default(
+        "0.5.0", surges.ENABLED, "true", "Autoscalers add pods within seconds of a sudden rise in CPU usage"
     ),
     "image-quota": Default(
         "0.5.0",

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from control.autoscale.behaviour import (
@@ -117,10 +117,12 @@ def evaluate(
     measured: Sequence[Measurement],
     history: History | None,
     now: dt.datetime,
+    round_s: float = 0.0,
 ) -> Outcome:
     """Compute an autoscaler's replica count and status.
 
-    `measured` has one entry for each of spec.metrics. `history` is None in the first round.
+    `measured` has one entry for each of spec.metrics. `history` is None in the first round. If surges can cause
+    extra rounds, `round_s` is the regular period, within which an autoscaler without `behavior` doubles only once.
     """
     spec = autoscaler.spec
     current, low, high = scale.spec_replicas, spec.min_replicas, spec.max_replicas
@@ -159,6 +161,8 @@ def evaluate(
         f"the HPA was able to successfully calculate a replica count from {name}",
     )
     up, down = rules_of(autoscaler)
+    if spec.behavior is None:
+        up = replace(up, policies=tuple(replace(each, period=dt.timedelta(seconds=round_s)) for each in up.policies))
     decision = decide(current, best.replicas, (low, high), history.recommendations, history.changes, now, up, down)
     remembered = History((*history.recommendations, Recommendation(now, best.replicas)), history.changes)
     if decision.replicas == current:

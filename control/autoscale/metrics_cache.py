@@ -1,6 +1,6 @@
 """The resource usage of pods, nodes and volumes: the latest samples from every agent, in the leader's memory.
 
-Agents send samples (`node.metrics`), and their sessions pass each message to `MetricsCache.update`. A message replaces the
+Agents send samples (`node.metrics`), and their sessions pass each message to `MetricsCache.take`. A message replaces the
 node's previous one, so a deleted pod disappears with the next message.
 
 Nothing is persisted. Each sample includes the window of its CPU time, and an agent resends its last message when a
@@ -19,6 +19,7 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from control.autoscale.surges import Surges
 from control.autoscale.usage_history import Owners, UsageHistory
 from steersman.clock import Clock
 from steersman.selectors import Selector
@@ -121,8 +122,17 @@ class MetricsCache:
         self._nodes: dict[str, _NodeReport] = {}
         self._expired_at = clock.monotonic()
         self.history = UsageHistory(owners)
+        self.surges = Surges(clock)
 
     # --- for node sessions ---
+
+    def take(self, node: str, message: node_pb2.AgentMessage) -> node_pb2.CpuRates | None:
+        """Store a node's samples or surges. Return the CPU thresholds to answer with, if any."""
+        if message.HasField("cpu_surges"):
+            self.surges.report(node, message.cpu_surges)
+            return None
+        self.update(node, message.samples)
+        return self.surges.thresholds_for(message.samples)
 
     def update(self, node: str, samples: node_pb2.ResourceSamples) -> None:
         """Replace a node's samples with its latest report."""
@@ -153,6 +163,7 @@ class MetricsCache:
         """Drop all samples. Call this when the member loses leadership."""
         self._nodes.clear()
         self.history.clear()
+        self.surges.clear()
 
     # --- for readers ---
 

@@ -66,6 +66,8 @@ class PodMetricsInfo:
     started: dt.datetime | None = None
     requests: Mapping[str, int | None] = field(default_factory=dict)
     pod_request: int | None = None
+    uid: str = ""
+    node: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +166,7 @@ def by_utilization(
     if not used:
         raise UnusableMetricError("did not receive metrics for targeted pods (pods might be unready)")
     counting = groups.unready | groups.missing | set(groups.ready)
-    requested = {pod.name: _request(pod, resource, container) for pod in pods if pod.name in counting}
+    requested = {pod.name: request_of(pod, resource, container) for pod in pods if pod.name in counting}
     total = sum(requested[name] for name in used)
     if total == 0:
         raise UnusableMetricError(f"the pods request 0 {resource}, so their utilization cannot be computed")
@@ -280,7 +282,7 @@ def _require_pods(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
     return pods
 
 
-def _request(pod: PodMetricsInfo, resource: str, container: str) -> int:
+def request_of(pod: PodMetricsInfo, resource: str, container: str) -> int:
     """Return the request of a pod, or of one of its containers."""
     if not container and pod.pod_request is not None:
         return pod.pod_request

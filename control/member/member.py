@@ -264,7 +264,7 @@ class Member:
             callers,
         )
         self.sessions.issue_token = self._authentication.requests.for_pod
-        self.sessions.take_samples = self.metrics_cache.update
+        self.sessions.take_samples = self.metrics_cache.take
         self.handlers.open_stream = self.sessions.connect
         self.sessions.count_requests = self._flows.dispatched
         self.sessions.admit = access.admit

@@ -49,7 +49,8 @@ AT_ONCE_S: Final = 0.001  # as `reconnect_seconds`, where 0 means "unchanged"
 # The fields of the Welcome message that `settings_digest` ignores.
 NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "ipv6_pod_cidr", "members", "reconnect_seconds")
 
-TakeSamples = Callable[[str, node_pb2.ResourceSamples], None]  # is called with a node's name and measurements
+# Is called with a node's name and its measurements or surges. Returns CPU thresholds for the node.
+TakeSamples = Callable[[str, node_pb2.AgentMessage], node_pb2.CpuRates | None]
 TakeCertificate = Callable[[str, bytes], Awaitable[None]]  # is called with a node's name and certificate
 
 
@@ -238,8 +239,9 @@ class Coordinator:
         match message.WhichOneof("message"):
             case "heartbeat":
                 self._answer_heartbeat(node, presence, message.heartbeat.sequence)
-            case "samples" if self._take_samples is not None:
-                self._take_samples(node, message.samples)
+            case "samples" | "cpu_surges" if self._take_samples is not None:
+                if thresholds := self._take_samples(node, message):
+                    endpoint.send(node_pb2.GatewayMessage(cpu_thresholds=thresholds))
             case "local_volume":
                 self._writer.local_volumes.submit(node, message.local_volume)
             case "trash_erasure":

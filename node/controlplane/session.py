@@ -125,6 +125,7 @@ class ControlPlane:
         on_members: called with the current members' addresses, to save them.
         check_cluster: called with the cluster UID of a Welcome before anything else is used. Raises ApiError.
         on_image_source: called with the leader's answer to an ImageQuery.
+        on_cpu_thresholds: called with the leader's answer to ResourceSamples.
         on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
         revoked: whether that has happened since the last session.
         ca_pem: the CAs that the leader trusts; empty until the leader sends them.
@@ -145,6 +146,7 @@ class ControlPlane:
         self.on_members: Callable[[Sequence[str]], None] = lambda _: None
         self.check_cluster: Callable[[str], None] = lambda _: None
         self.on_revoked: Callable[[], None] = lambda: None
+        self.on_cpu_thresholds: Callable[[node_pb2.CpuRates], None] = lambda _: None
         self.on_image_source: Callable[[node_pb2.ImageSource], None] = lambda _: None
         self.ca_pem = b""
         self.revoked = False
@@ -345,6 +347,8 @@ class ControlPlane:
                     handler.status_ack(message.status_ack)
                 case "image_source":
                     self.on_image_source(message.image_source)
+                case "cpu_thresholds":
+                    self.on_cpu_thresholds(message.cpu_thresholds)
                 case "close_stream":
                     handler.close_stream(message.close_stream.stream_id)
                 case "open_stream":

@@ -3,7 +3,7 @@
     cgroups     parses cgroup statistics                host        reads the host's statistics files
     usage       takes a snapshot of all usage           sampler     sends periodic samples to the leader
     cadvisor, resource, summary     render the kubelet's endpoints from a snapshot
-    pages       maps paths to endpoints
+    pages       maps paths to endpoints                 surges      reports a sudden rise in CPU usage
 
 The pages are served by the kubelet API (`node.kubeletapi`), and through the control plane (nodes/proxy) over a stream that
 the agent opens. The metrics are also on the agent's loopback listener (`node.listeners`, `formerport`).

@@ -143,6 +143,14 @@ class Host:
             self._files(path, cgroups.FULL_1 if full else cgroups.BRIEF_1), has_memory=self._has_memory
         )
 
+    def cpu_ns(self, path: str) -> int:
+        """Read only a cgroup's CPU time. Return 0 if the cgroup no longer exists."""
+        if self.version == 2:
+            reading = cgroups.parse_2(self._files(path, (("cpu", "cpu.stat"),)), has_memory=False)
+        else:
+            reading = cgroups.parse_1(self._files(path, (("cpuacct", "cpuacct.usage"),)), has_memory=False)
+        return reading.cpu_ns if reading else 0
+
     def node(self, *, full: bool = False) -> Cgroup | None:
         """Return a reading of the node."""
         if self.node_cgroup != "/" and (reading := self.cgroup(self.node_cgroup, full=full)) is not None:

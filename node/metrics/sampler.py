@@ -71,6 +71,7 @@ class Sampler:
         oom_killed: Callable[[ContainerKey], None] = lambda _key: None,
     ) -> None:
         self.interval_s = interval_s
+        self.cgroups: dict[ContainerKey, str] = {}  # the paths of the containers that ran at the last measurement
         self._runtime = runtime
         self._host = host
         self._parent = cgroup_parent
@@ -106,6 +107,7 @@ class Sampler:
     async def sample(self) -> node_pb2.ResourceSamples:
         """Measure once, and send it if there is a session. Raises RuntimeFailure."""
         running = [container for container in await self._runtime.containers() if container.running]
+        self.cgroups = {each.key: container_path(self._parent, each.key.pod_uid, each.id) for each in running}
         previous_kills = self._oom_kills
         sampled_at, samples = await asyncio.to_thread(self._measure, running)
         for container in running:

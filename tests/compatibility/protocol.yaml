@@ -121,6 +121,7 @@ steersman.v1.AddUserResponse.ca_pem: 3 bytes
 steersman.v1.AddUserResponse.certificate_pem: 1 bytes
 steersman.v1.AddUserResponse.expires: 4 string
 steersman.v1.AddUserResponse.key_pem: 2 bytes
+steersman.v1.AgentMessage.cpu_surges: 21 steersman.v1.CpuRates
 steersman.v1.AgentMessage.heartbeat: 2 steersman.v1.Heartbeat
 steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
 steersman.v1.AgentMessage.image_offer: 12 steersman.v1.ImageOffer
@@ -266,6 +267,9 @@ steersman.v1.ClusterStatus.term: 4 uint64
 steersman.v1.ClusterStatus.version: 7 string
 steersman.v1.ContainerSample.name: 1 string
 steersman.v1.ContainerSample.usage: 2 steersman.v1.UsageSample
+steersman.v1.CpuRates.MillicoresEntry.key: 1 string
+steersman.v1.CpuRates.MillicoresEntry.value: 2 uint64
+steersman.v1.CpuRates.millicores: 1 repeated steersman.v1.CpuRates.MillicoresEntry
 steersman.v1.CreateJoinTokenRequest.control: 4 bool
 steersman.v1.CreateJoinTokenRequest.description: 3 string
 steersman.v1.CreateJoinTokenRequest.ttl_seconds: 1 int64
@@ -353,6 +357,7 @@ steersman.v1.Forecast.seconds: 2 double
 steersman.v1.Forecast.unready: 9 repeated steersman.v1.Forecast.Thing
 steersman.v1.GatewayMessage.changes: 3 steersman.v1.Changes
 steersman.v1.GatewayMessage.close_stream: 6 steersman.v1.CloseStream
+steersman.v1.GatewayMessage.cpu_thresholds: 9 steersman.v1.CpuRates
 steersman.v1.GatewayMessage.heartbeat_ack: 2 steersman.v1.HeartbeatAck
 steersman.v1.GatewayMessage.image_source: 8 steersman.v1.ImageSource
 steersman.v1.GatewayMessage.open_stream: 5 steersman.v1.OpenStream

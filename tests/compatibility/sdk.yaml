@@ -63,6 +63,7 @@ steersman.changes.IGNORED: value
 steersman.changes.LAST_APPLIED: value
 steersman.changes.NAMES: value
 steersman.changes.changes: '(before, after)'
+steersman.changes.walk: '(node, path='''')'
 steersman.client: module
 steersman.client.Answer: steersman.answers.Answer
 steersman.client.ApiError: steersman.errors.ApiError

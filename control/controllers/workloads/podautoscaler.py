@@ -18,11 +18,12 @@ from typing import Any, Final
 
 from control.autoscale.adapters import Adapters, Ask
 from control.autoscale.cluster_sources import ClusterSources
-from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate
+from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate, tolerances_of
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
 from control.autoscale.proposals import Measurement, Scale, source_of
 from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
+from control.autoscale.surges import thresholds_of
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.views import Pod
@@ -40,10 +41,13 @@ from steersman._reconciliation.intents import (
 )
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import Selector, from_label_selector, parse
+from steersman.types import Namespace
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
+from steersman_common import surges
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
+SURGE_BATCH_S: Final = 0.1  # lets one round handle the reports of many nodes
 MEASURE_S: Final = 10.0  # the timeout for all metrics of one autoscaler, so that it cannot delay the others
 
 
@@ -57,6 +61,7 @@ class View:
         history: earlier recommendations and scaling events. None in the first round.
         selector_problem: for a missing, invalid or ambiguous selector: the event reason, condition reason and message.
         scale_error: why the previous round could not update the target's scale.
+        watches_surges: whether a CPU surge can cause an extra round.
     """
 
     autoscaler: HorizontalPodAutoscaler
@@ -67,6 +72,7 @@ class View:
     selector_problem: tuple[str, str, str] | None = None
     scale_error: str = ""
     sync_s: float = SYNC_S
+    watches_surges: bool = False
 
 
 def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
@@ -87,7 +93,8 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
         inactive = Condition("ScalingActive", False, reason, message)
         _write_status(view, _unchanged(view, GOT_SCALE, inactive), now, plan)
         return plan.result(), view.history
-    outcome = evaluate(autoscaler, view.scale, view.measured, view.history, now)
+    round_s = view.sync_s if view.watches_surges else 0.0
+    outcome = evaluate(autoscaler, view.scale, view.measured, view.history, now, round_s)
     for problem in outcome.problems:
         plan.add(RecordEvent(event_ref, WARNING, problem.reason, problem.message))
     if (
@@ -172,6 +179,8 @@ def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
         parse_time(pod.status.start_time) if pod.status.start_time else None,
         {c.name: _request(c.resources.requests, resource) for c in (*pod.spec.containers, *sidecars)},
         _request(pod_requests, resource),
+        pod.uid,
+        pod.spec.node_name,
     )
 
 
@@ -201,7 +210,7 @@ class Options:
 
 
 class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
-    """Reconciles each autoscaler every `sync_s` seconds, and when its spec changes."""
+    """Reconciles each autoscaler every `sync_s` seconds, when its spec changes, and when one of its pods has a surge."""
 
     name = NAME
     subject = "HorizontalPodAutoscaler"
@@ -213,6 +222,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         self._informers = context.informers
         self._autoscalers = context.cache(HorizontalPodAutoscaler)
         self._pods = context.cache(Pod)
+        self._namespaces = context.cache(Namespace)
+        self._surges = options.metrics_cache.surges
         adapters = Adapters(options.ask_adapters)
         self._sources = ClusterSources(
             options.metrics_cache, options.prometheus, self._pod_names, self._resource_of, adapters
@@ -238,10 +249,12 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                 if old is not None:
                     self._history.pop(old.uid, None)
                     self._selectors.pop(old.uid, None)
+                    self._surges.watch((old.namespace, old.name), {})
             elif old is None or old.spec != new.spec:
                 enqueue((new.namespace, new.name), new.metadata.revision)
 
         self._autoscalers.subscribe(changed)
+        self._surges.on_surge = lambda key: enqueue(key, 0, SURGE_BATCH_S)
 
     def reconcile(self, view: View, now: dt.datetime) -> Result:
         """Reconcile an autoscaler, and store its history for the next round."""
@@ -252,6 +265,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         """Read the target's scale, and query the metrics."""
         autoscaler: HorizontalPodAutoscaler | None = self._autoscalers.get(*key)
         if autoscaler is None:
+            self._surges.watch(key, {})
             return None
         history, scale_error = self._history.get(autoscaler.uid), ""
         if failure is not None and failure.verb == "patch":
@@ -286,7 +300,19 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         measured = await asyncio.gather(
             *(self._measure(key[0], selector, metric, pods) for metric in autoscaler.spec.metrics)
         )
-        return replace(view, measured=tuple(measured))
+        return self._with_surges(replace(view, measured=tuple(measured)))
+
+    def _with_surges(self, view: View) -> View:
+        """Set an autoscaler's CPU thresholds, and put the current surges into its measurements."""
+        autoscaler, measured, thresholds = view.autoscaler, list(view.measured), dict[str, int]()
+        system = self._namespaces.get("", "kube-system")
+        if system and system.metadata.annotations.get(surges.ENABLED) == "true":
+            for index in surges.watched_metrics(autoscaler):
+                source, tolerance = source_of(autoscaler.spec.metrics[index]), tolerances_of(autoscaler).up
+                thresholds.update(thresholds_of(measured[index], source.target, source.container, tolerance))
+                measured[index] = self._surges.applied(measured[index], source.container)
+        self._surges.watch((autoscaler.namespace, autoscaler.name), thresholds)
+        return replace(view, measured=tuple(measured), watches_surges=bool(thresholds))
 
     def _competitors(self, autoscaler: HorizontalPodAutoscaler, pods: Sequence[Pod]) -> list[str]:
         """Return the names of other autoscalers that have the same target or select some of the same pods."""
@@ -324,7 +350,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                         value = await sources.external(namespace, source.metric.name, _metric_selector(source))
                         return Measurement(value=value, pods=pod_infos)
         except UnusableMetricError as error:
-            return Measurement(problem=str(error))
+            return Measurement(problem=str(error), pods=pod_infos)
         except TimeoutError:
             return Measurement(problem=f"the metric query timed out after {MEASURE_S:g} s")
         return Measurement(problem=f"unknown metric source type {metric.type!r}")

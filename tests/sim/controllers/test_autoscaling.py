@@ -11,6 +11,8 @@ import pytest
 from control.autoscale.prometheus import Configuration, CustomRule, ExternalRule, Prometheus
 from steersman import ApiError
 from steersman.types import Deployment, Event
+from steersman.v1 import node_pb2
+from steersman_common import surges
 
 from .test_cluster import deployment
 
@@ -215,3 +217,54 @@ async def test_two_autoscalers_of_the_same_pods_stop_and_name_each_other(scaled:
     status, why, message = (await scaled.conditions())["ScalingActive"]
     assert (status, why) == ("False", "AmbiguousSelector")
     assert message.endswith("twin, web")
+
+
+async def surge(scaled: Scaled, millicores: int, pods: Any = None, node: str = "") -> int:
+    """Report surges as the agents would, and return the replicas one second later."""
+    rates: dict[str, dict[str, int]] = {}
+    for pod in pods or scaled.world.ready(app="web"):
+        rates.setdefault(node or pod.spec.node_name, {})[surges.key(pod.uid)] = millicores
+    for name, of_node in rates.items():
+        for report in ({}, of_node):
+            message = node_pb2.AgentMessage(cpu_surges=node_pb2.CpuRates(millicores=report))
+            scaled.world.nodes._metrics_cache.take(name, message)
+    await scaled.world.advance(1, step=0.25)
+    return await scaled.replicas()
+
+
+async def enable_surges(scaled: Scaled, value: str = "true") -> None:
+    metadata = {"name": "kube-system", "annotations": {surges.ENABLED: value}}
+    await scaled.world.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+
+
+@pytest.mark.parametrize(
+    ("enabled", "scale_up", "replicas"),
+    [
+        ("true", None, 8),
+        ("true", {"policies": [{"type": "Pods", "value": 1, "periodSeconds": 60}]}, 5),
+        ("true", {"stabilizationWindowSeconds": 1}, 4),
+        ("false", None, 4),
+    ],
+)
+async def test_surges_scale_up_at_once_within_the_behavior(scaled: Scaled, enabled, scale_up, replicas) -> None:
+    await enable_surges(scaled, enabled)
+    await scaled.by(CPU, high=100, behavior=scale_up and {"scaleUp": scale_up})
+    assert [await surge(scaled, 500), await surge(scaled, 500)] == [replicas, replicas]
+
+
+async def test_a_surge_counts_only_after_the_start_and_from_the_pods_own_node(scaled: Scaled) -> None:
+    await enable_surges(scaled)
+    await scaled.by(CPU, behavior=None)
+    assert await surge(scaled, 500, node="another") == 4
+    for pod in scaled.world.ready(app="web"):
+        await scaled.world.client.delete("pods", pod.name, pod.namespace)
+    await scaled.world.advance(16, step=1.0)
+    assert await surge(scaled, 500) == 4
+    await scaled.world.advance(3, step=1.0)
+    assert await surge(scaled, 500) == 8
+
+
+async def test_load_that_moves_to_one_pod_scales_nothing(scaled: Scaled) -> None:
+    await enable_surges(scaled)
+    await scaled.by(CPU)
+    assert await surge(scaled, 4 * 50, scaled.world.ready(app="web")[:1]) == 4

@@ -9,12 +9,13 @@ import click
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
+from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman.version import VERSION
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
-from steersman_common import foreign, nodebalancer, trash, versions
+from steersman_common import foreign, nodebalancer, surges, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
@@ -129,10 +130,19 @@ async def _forecast_open_files(_client: AsyncClient) -> list[str]:
     return ["Each container gets the limit when it next starts."]
 
 
+async def _forecast_scale_up(client: AsyncClient) -> list[str]:
+    return [
+        f"hpa/{each.name} -n {each.namespace} can add pods after three seconds of load"
+        for each in await client.list(HorizontalPodAutoscaler)
+        if surges.watched_metrics(each)
+    ]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
     "load-balancer-on-nodes": _forecast_load_balancers,
+    "fast-scale-up": _forecast_scale_up,
     "image-quota": _forecast_image_quota,
     "source-address-check": _forecast_sources,
     "apparmor-profile": _forecast_apparmor,
