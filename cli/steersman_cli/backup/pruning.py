@@ -100,21 +100,27 @@ def last_copies(
     return needed
 
 
-def _successors(backups: Sequence[Summary], doomed: Container[str], needed: Container[str]) -> list[Summary]:
-    """The backups of one cluster that take the place of its doomed ones."""
-    if not (statuses := {backup.status for backup in backups if backup.id in doomed}):
-        return []
-    newest = {b.status: b for b in backups if b.id not in doomed and b.status in (COMPLETE, *statuses)}
-    return [backup for backup in backups if backup.id in needed or backup in newest.values()]
+def _successors(
+    backups: Sequence[Summary], doomed: Container[str], contents: Mapping[str, set[str]]
+) -> Iterator[tuple[Summary, set[str]]]:
+    """Yield the backups of one cluster that take the place of its doomed ones, each with the archives that do so."""
+    lost = {archive for backup in backups if backup.id in doomed for archive in contents[backup.id]}
+    kept = [backup for backup in reversed(backups) if lost and backup.id not in doomed]
+    complete = next((backup for backup in kept if backup.status == COMPLETE), None)
+    for backup in kept:
+        if archives := contents[backup.id] if backup is complete else contents[backup.id] & lost:
+            yield backup, archives
+        lost -= archives
 
 
-def _check_before_deleting(restic: Restic, successors: Sequence[catalog.Backup]) -> None:
+def _check_before_deleting(restic: Restic, successors: Sequence[tuple[catalog.Backup, set[str]]]) -> None:
     """Raise BackupError if the repository or a newer backup is damaged. Only the old backups may be restorable then."""
     try:
         restic.run("check")  # reads no data
-        for backup in successors:
+        for backup, files in successors:
             for part in backup.manifest.parts:
-                deque(backup.read(part), maxlen=0)
+                if part.file in files:
+                    deque(backup.read(part), maxlen=0)
     except (LockedError, NoSpaceError):
         raise
     except BackupError as error:
@@ -133,8 +139,8 @@ def prune(
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
     A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
-    Each cluster's newest complete backup is read first, unless its ID is `verified`. So are the last copies of its
-    claims, and its newest partial backup if a partial one expires.
+    Each cluster's newest complete backup is read first, unless its ID is `verified`. So is the newest remaining copy
+    of every other archive that is deleted.
     """
     restic_snapshots, backups = catalog.inventory(restic)
     backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
@@ -146,7 +152,6 @@ def prune(
     for backup in backups:
         if backup.status != DAMAGED:
             clusters[backup.cluster, backup.cluster_uid].append(backup)
-    needed = set[str]()
     for (_, uid), intact in clusters.items():
         if len(intact) <= keep:
             continue
@@ -156,16 +161,19 @@ def prune(
             doomed[backup_id] = list(catalog.archives_of(restic_snapshots, backup_id).values())
         saved = of_kind(objects, "PersistentVolumeClaim")
         for backup_id, reason in last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())]).items():
-            needed.add(backup_id)
             if doomed.pop(backup_id, None):
                 restic.warn(f"backup {backup_id} is kept, because {reason}")
     if dry_run:
         return sorted(doomed)
     if doomed:
-        successors = (b for intact in clusters.values() for b in _successors(intact, doomed, needed))
-        _check_before_deleting(
-            restic, [catalog.open_listed(restic, b, restic_snapshots) for b in successors if b.id != verified]
-        )
+        contents = _contents(restic_snapshots)
+        successors = [
+            (catalog.open_listed(restic, backup, restic_snapshots), files)
+            for intact in clusters.values()
+            for backup, files in _successors(intact, doomed, contents)
+            if backup.id != verified
+        ]
+        _check_before_deleting(restic, successors)
     # Manifests first: if this is interrupted, no listed backup lacks its archives.
     manifests = [backup.snapshot for backup in backups if backup.id in doomed]
     archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
