@@ -23,7 +23,7 @@ DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml"
 TIMEOUT_S: Final = 60.0
 # How Go's runtime dies at a memory limit. Its garbage collector does not check every allocation, and then crashes.
 _OUT_OF_MEMORY: Final = re.compile(
-    r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|SIGSEGV: segmentation"
+    r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|(?<!signal )SIGSEGV: segmentation"
 )
 
 
