@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 import pytest
 
+from control.ingress.gateway.addresses import SHARED_ADDRESS
 from tests.e2e.raised import Document, Lab, eventually, pod, service
 from tests.unit.control.insight.why.tls import tls_secret
 
@@ -69,8 +70,10 @@ def ingress(path: str = "/", path_type: str = "Prefix", secret: str = "", **anno
 def gateway(port: int, hostname: str = "HOST", **backend: str) -> list[Document]:
     listener = {"name": "http", "port": port, "protocol": "HTTP", "hostname": hostname}
     rule = {"backendRefs": [{"name": "web", "port": 80, **backend}]}
+    edge = namespaced(GATEWAY_API, "Gateway", "edge", {"gatewayClassName": "steersman", "listeners": [listener]})
+    edge["metadata"]["annotations"] = {SHARED_ADDRESS: "true"}  # so that it uses the nodes' own port
     return [
-        namespaced(GATEWAY_API, "Gateway", "edge", {"gatewayClassName": "steersman", "listeners": [listener]}),
+        edge,
         namespaced(
             GATEWAY_API, "HTTPRoute", "web", {"parentRefs": [{"name": "edge"}], "hostnames": ["HOST"], "rules": [rule]}
         ),
