@@ -4,11 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from control.insight.why.explanation import Explanation, Field, as_clause, finding_of, warnings, wrong
-from control.insight.why.fixes import Fix, Remedy
+from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import View
 from steersman.types import Event, Pod
+
+# The advice for a fault in the pod's own spec, by the start of its status.reason. Other reasons concern the node.
+ADVICE: Final = {
+    "Evicted": "raise the limit that it exceeded, or set resource requests that cover its needs",
+    "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
+    "SysctlForbidden": "remove the sysctl, or allow it on each node (docs/operating/security.md#unsafe-sysctls)",
+    "PodOS": "nodes run only Linux pods: change os.name and the label kubernetes.io/os to linux",
+    "NodePorts": "remove hostPort, or let the scheduler choose the node",
+    "AppArmor": "enable AppArmor on the node, or remove appArmorProfile",
+    "OutOf": "lower the request, or remove nodeName",
+}
 
 
 def ended(view: View, pod: Pod, workload: str) -> Explanation:
@@ -28,10 +40,7 @@ def delayed(pod: Pod, events: Sequence[Event], workload: str) -> Explanation | N
 
 def _explain(pod: Pod, message: str, workload: str) -> Explanation:
     """Quote the node's message, which names the limit or the setting."""
-    remedy: Remedy = Fix(f"change the setting that the message names, or check node {pod.spec.node_name}", workload)
-    if pod.status.reason == "Evicted":
-        remedy = Fix("raise the limit that it exceeded, or set resource requests that cover its needs", workload)
-    elif pod.status.reason == "SysctlForbidden":
-        remedy = "remove the sysctl, or allow it on each node (docs/operating/security.md#unsafe-sysctls)"
+    text = next((text for reason, text in ADVICE.items() if pod.status.reason.startswith(reason)), "")
+    remedy = Fix(text, workload) if text else advise("check the node", "steer why node/{}", pod.spec.node_name)
     fields = [Field("activeDeadlineSeconds")] if pod.status.reason == "DeadlineExceeded" else []
     return replace(wrong("", as_clause(message), remedy, *fields), error=message)

@@ -64,11 +64,21 @@ def test_a_repaired_value_is_followed_by_a_restart_of_its_readers():
         assert answer.patch.next_steps == ("steer rollout restart deployment/web -n default",)
 
 
-@pytest.mark.parametrize("reason", ["SysctlForbidden", "AppArmor", "OutOfcpu", "NodeShutdown", "Unheard"])
-def test_every_rejected_pod_has_a_fix(reason):
+@pytest.mark.parametrize(
+    ("reason", "fix"),
+    [
+        ("SysctlForbidden", "remove the sysctl"),
+        ("AppArmor", "appArmorProfile"),
+        ("OutOfcpu", "lower the request"),
+        ("PodOSNotSupported", "os.name"),
+        ("NodeShutdown", "check the node"),
+        ("Unheard", "check the node"),
+    ],
+)
+def test_a_rejected_pod_gets_the_advice_for_its_reason(reason, fix):
     world = running()
     world.put(pod(status={"phase": "Failed", "reason": reason}))
-    assert world.why("Pod", "web").fix
+    assert fix in world.why("Pod", "web").fix
 
 
 def test_a_forbidden_sysctl_is_explained_before_and_after_the_rejection():
