@@ -287,10 +287,8 @@ class _Container:
             return wrong("", reboot, remedy)
         if killed := self._killed_by_probe():
             return killed
-        if hook := next((event for event in self.events if event.reason == "FailedPostStartHook"), None):
-            return symptom(
-                "", hook.message, Fix("change the hook", self.workload), *self._fields("lifecycle.postStart")
-            )
+        if hook := next((event for event in self.events[-5:] if event.reason == "FailedPostStartHook"), None):
+            return wrong("", hook.message, Fix("change the hook", self.workload), *self._fields("lifecycle.postStart"))
         if ended.reason == "StartError":
             error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
             fields = self._fields("command", "image") if "exec" in error else []

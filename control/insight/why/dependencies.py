@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import configuration, connections, errors, graph, permissions, services, spelling
+from control.insight.why import configuration, connections, errors, graph, permissions, pods, services, spelling
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
-from control.insight.why.fixes import fix_spec, in_namespace
+from control.insight.why.fixes import Fix, fix_spec, in_namespace
 from control.insight.why.listeners import selects, target_port
 from control.insight.why.view import View
 from steersman.types import Pod, Service
@@ -112,7 +112,19 @@ def _unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
         if member in ("", pod.spec.hostname or pod.name) and not (pod.ready or own.spec.publish_not_ready_addresses):
             fix = fix_spec(f"set publishNotReadyAddresses in Service {name}", own, publishNotReadyAddresses=True)
             return wrong("", f"its own DNS name {short} is published only once the pod is ready", fix)
-    place = graph.service_of(host, pod.namespace)
+    place, policy = (
+        graph.service_of(host, pod.namespace),
+        "ClusterFirstWithHostNet" if pod.spec.host_network else "ClusterFirst",
+    )
+    if place and view.get(Service, *place) and pod.spec.dns_policy not in (policy, "ClusterFirstWithHostNet", "None"):
+        fix = Fix(f"set dnsPolicy to {policy}", pods.workload_of(view, pod), {"dnsPolicy": policy}, pod)
+        return wrong(
+            "",
+            "the pod uses its node's DNS servers, which know no Services",
+            fix,
+            Field("dnsPolicy"),
+            Field("hostNetwork"),
+        )
     if place is None or not view.is_missing(Service, *place):
         return None
     namespace, name = place

@@ -6,6 +6,7 @@ A setting that is found here is evidence, and never a cause.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
@@ -50,17 +51,17 @@ GOVERNING: Final = {
 }
 
 
-def last_error(lines: Sequence[str]) -> str:
-    """The last line that reports an error, or "". A long line keeps both ends, because a cause often comes last.
+def last_errors(lines: Sequence[str]) -> list[str]:
+    """The last two lines that report an error, the newest first. A long line keeps both ends.
 
-    >>> last_error(["Error: no such table", "    at Object.fail (db.js:1)", "bye"])
-    'Error: no such table'
+    >>> last_errors(["Error: no such table", "    at Object.fail (db.js:1)", "WARN: cannot send metrics"])
+    ['Error: no such table']
     """
     half = MAX_LINE_LENGTH // 2
     short = (line if len(line) <= 2 * half else f"{line[:half]} … {line[-half:]}" for line in reversed(lines))
     plain = (_COLOUR.sub("", line) for line in short)
     recent = [line.strip() for line in plain if line.strip() and not _STACK_FRAME.match(line)][:RECENT_LINES]
-    return next(filter(_ERROR.search, recent), "")
+    return [line for line in dict.fromkeys(recent) if _ERROR.search(line) and "warn" not in line[:40].lower()][:2]
 
 
 def quoted(line: str) -> str:
@@ -90,26 +91,32 @@ def _name(path: str) -> str:
     return path[5:].rstrip("]") if path.startswith("data") else path.partition(".env[")[2].partition("]")[0]
 
 
-def mentioned(view: View, pod: Pod, error: str) -> list[Field]:
+def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Field]:
     """Return the settings of a pod that best match an error, by their values, their names and the error's class."""
     said = words(error[:MAX_LINE_LENGTH])
     names = sorted(said, key=len)[-MAX_NAMES:]
     literals = words(_LITERAL.findall(error)) | {word for word in said if not word.isalpha()}
-    classes = (parts for phrases, parts in GOVERNING.items() if any(map(error.lower().count, phrases.split("|"))))
-    governing = [part for parts in classes for part in parts.split("|")]
-    scores: dict[Field, int] = {}
-    for field, value in graph.limited(inputs(view, pod)):
-        if _NOISE.search(field.path) or value == "HTTP" or (value == 0o644 and "exec" not in said):
-            continue
+    candidates = [
+        (field, value)
+        for field, value in graph.limited(inputs(view, pod))
+        if not (_NOISE.search(field.path) or value in ("HTTP", "default") or (value == 0o644 and "exec" not in said))
+        if not container or "ontainers[" not in field.path or f"ontainers[{container}]" in field.path
+    ]
+    scores: Counter[Field] = Counter()
+    for phrases, parts in GOVERNING.items():
+        if any(phrase in error.lower() for phrase in phrases.split("|")):
+            texts = ((field, f"{field.path}={str(value)[:7]}".lower()) for field, value in candidates)
+            governing = [field for field, text in texts if any(part in text for part in parts.split("|"))]
+            scores.update(dict.fromkeys(governing, 6 if len(governing) < 3 else 3))  # a rare setting says more
+    for field, value in candidates:
         own, name = words(value), _name(field.path)
         is_whole = bool(own) and own <= said and str(value) in error and value not in ("sh", "/bin/sh", "bash")
         is_near = any(
             spelling.is_similar(name, word) for word in names if len(name) > 2 and abs(len(word) - len(name)) < 2
         )
         leaf = field.path.rpartition(".")[2]
-        is_governing = any(part in f"{field.path}={value}"[: len(field.path) + 8].lower() for part in governing)
-        score = 3 * sum((is_whole, is_near or (leaf in said and not leaf.islower()), is_governing))
-        score += bool(own & literals) * (2 if ".command[" in field.path else 4)  # a script repeats its own errors
-        if score:
-            scores[field] = score
-    return sorted(scores, key=lambda field: -scores[field])[:MAX_SETTINGS]
+        scores[field] += 3 * (is_whole + (is_near or (leaf in said and not leaf.islower())))
+        # A script repeats its own errors, and paths share their directories.
+        scores[field] += bool(own & literals) * (2 if ".command[" in field.path or leaf == "mountPath" else 4)
+    best = scores.most_common(MAX_SETTINGS)
+    return [field for field, score in best if 2 * score > best[0][1]]

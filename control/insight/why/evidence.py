@@ -28,6 +28,7 @@ SHORTLY_S: Final = 900  # an earlier change is suspected only if the problem men
 SETUP_S: Final = 10  # objects that were created this close together belong to one installation
 # These decide whether and where a pod starts, so their changes do not explain a pod that has a node.
 ADMITTING: Final = ("Node", "Namespace", "ResourceQuota", "LimitRange")
+REACHING_PODS: Final = ("spec.template", "spec.jobTemplate", "spec.replicas")  # of a workload's fields
 MAX_EDITS: Final = 5  # of one object, which may be suspected
 MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
@@ -43,7 +44,7 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
             fault = investigate(view, subject, replace(leads[0], pod=leads[0].pod or pod), depth + 1)
             return replace(
                 fault.behind(problem.state, *problem.findings),
-                grade=problem.grade if problem.grade > Grade.WAITING else min(problem.grade, fault.grade),
+                grade=problem.grade if problem.grade is not Grade.WAITING else min(problem.grade, fault.grade),
                 cause=f"{fault.cause}; {problem.cause}",
                 origin=fault.origin or problem.origin,
                 log=problem.log,
@@ -55,15 +56,15 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
     faults = [
         investigate(view, subject, replace(lead, pod=lead.pod or pod), depth + 1) for lead in leads if lead not in hints
     ]
-    traced = errors.mentioned(view, pod, problem.error) if pod is not None and problem.error else []
-    places = _located(
-        view, subject, pod, (*traced, *problem.fields) if problem.is_symptom else (*problem.fields, *traced)
-    )
+    container = problem.log.container if problem.log else ""
+    traced = errors.mentioned(view, pod, problem.error, container) if pod is not None and problem.error else []
+    places = _located(view, subject, pod, traced if problem.is_symptom and traced else (*problem.fields, *traced))
     suspects, others = _edits(view, subject, problem, places)
     clauses = [fault.cause for fault in faults]
-    for edit in suspects[: 2 if problem.is_symptom else 1]:
-        if not any(edit.finding().text in clause for clause in clauses):
-            clauses.append(f"{view.age(edit.write.time)} ago, {edit.finding().text}")
+    if suspects and not any(edit.finding().text in clause for edit in suspects for clause in clauses):
+        clauses.append(f"{view.age(suspects[0].write.time)} ago, {suspects[0].finding().text}")
+        if not problem.is_symptom and suspects[0].differences:  # the change names the field
+            places = [place for place in places if place[0] != suspects[0].key]
     replica, differences = _working_replica(view, pod) if pod is not None else (None, [])
     findings = [edit.finding() for edit in (*suspects, *others)][:5]
     if replica is not None and differences:
@@ -92,9 +93,11 @@ def _with_log(view: View, pod: Pod, problem: Explanation) -> Explanation:
     if lines is None:
         return replace(problem.behind(problem.state, Finding(text="its log could not be read")), pod=pod)
     last = next((line.strip()[: errors.MAX_LINE_LENGTH] for line in reversed(lines) if line.strip()), "")
-    line = errors.last_error(lines) or last
-    cause = f"{problem.cause}, after logging {errors.quoted(line)}" if line else problem.cause
-    return replace(problem, pod=pod, cause=cause, error=f"{line}\n{problem.error}".strip())
+    logged = errors.last_errors(lines)
+    quote = f", after logging {errors.quoted(logged[0])}" if logged else ""
+    if last and not (logged or problem.error):
+        logged, quote = [last], f", and its last output is {errors.quoted(last)}"
+    return replace(problem, pod=pod, cause=problem.cause.rstrip() + quote, error="\n".join((*logged, problem.error)))
 
 
 def _located(view: View, subject: Key, pod: Pod | None, fields: Iterable[Field]) -> list[tuple[Key, str]]:
@@ -130,14 +133,27 @@ def _edits(
     failing = graph.key(view, "Pod", problem.pod.namespace, problem.pod.name) if problem.pod is not None else subject
     began = timeline.onset(view, failing)
     said = errors.words(f"{problem.cause} {problem.error}")
-    age_s = view.seconds_since(graph.last_state(view, subject).get("metadata", {}).get("creationTimestamp"))
+    workload, _ = graph.template_of(view, failing)
+    age_s = view.seconds_since(graph.last_state(view, workload).get("metadata", {}).get("creationTimestamp"))
 
     def is_mentioned(key: Key, change: Change) -> bool:
         paths = (path for place, path in places if place == key)
         values = errors.words(str(change.before)[:1024]) ^ errors.words(str(change.after)[:1024])
+        values |= {name for name in change.path.split(".")[-1:] if not name.islower()}
         return any(path.startswith(change.path) or change.path.startswith(path) for path in paths) or bool(
             values & said
         )
+
+    def is_plausible(edit: Edit) -> bool:
+        """Whether a change that the problem does not mention can have led to it."""
+        if workload.resource.kind not in ("Pod", "Job") and (view.now - edit.write.time).total_seconds() > age_s:
+            return False
+        if edit.key.resource.kind in ADMITTING:
+            return problem.pod is not None and not problem.pod.spec.node_name
+        paths = [change.path for change in edit.differences] if edit.key.resource.kind in graph.WORKLOADS else []
+        if paths and not any(path.startswith(REACHING_PODS) for path in paths):
+            return False
+        return problem.is_symptom or (edit.key == workload and began is not None)
 
     ranked = []
     for key in graph.related(view, [failing, subject, *(key for key, _ in places)]):
@@ -146,10 +162,12 @@ def _edits(
             if edit.verb == "created" and not (is_later and key.resource.kind in graph.POLICIES):
                 continue
             mentioned = [change for change in edit.differences[:MAX_CHANGES] if is_mentioned(key, change)]
-            is_named = bool(mentioned) or {key.name, key.resource.kind} <= said
+            is_named = bool(mentioned) or (
+                {key.name, key.resource.kind} <= said
+                and (key.resource.kind not in graph.WORKLOADS or not edit.differences)
+            )
             lead_s = ((began.time if began else view.now) - edit.write.time).total_seconds()
-            precedes = 0 <= lead_s < SHORTLY_S and (problem.is_symptom or began is not None)
-            precedes &= not (key.resource.kind in ADMITTING and problem.pod and problem.pod.spec.node_name)
+            precedes = 0 <= lead_s < SHORTLY_S and is_plausible(edit)
             ordered = sorted(edit.differences, key=lambda change: change not in mentioned)
             ranked.append((2 * is_named + precedes, edit._replace(differences=ordered)))
     ranked.sort(key=lambda entry: (-entry[0], -entry[1].revision))
@@ -226,13 +244,17 @@ def _needed(view: View, namespace: str) -> set[Key]:
 
 
 def of_healthy(view: View, subject: Key, healthy: Explanation) -> Explanation:
-    """Add the recent changes to an answer without harm. A logged error or a broken dependency makes it a note."""
+    """Add the recent changes to an answer. A logged error or a broken dependency is a note, and both are harm."""
     if subject.resource.kind in (*graph.WORKLOADS, "Pod", "Service") and (pod := _pod_behind(view, subject)):
         logs = (LogReference(pod=pod.name, container=container.name) for container in pod.spec.containers)
-        log = next((log for log in logs if errors.last_error((view.read_log(pod.namespace, log) or ())[-2:])), None)
-        if log or any(fault.grade is Grade.WRONG for fault in dependencies.suspected(view, pod)):
+        recent = ((log, (view.read_log(pod.namespace, log) or ())[-3:]) for log in logs)
+        log, logged = next(((log, found) for log, lines in recent if (found := errors.last_errors(lines))), (None, []))
+        named = [fault for line in logged for fault in dependencies.confirmed(view, pod, line)]
+        is_broken = bool(named) or any(fault.grade is Grade.WRONG for fault in dependencies.suspected(view, pod))
+        if log or is_broken:
             state = f"{healthy.state}, but a pod {'logs errors' if log else 'names an unreachable Service'}"
-            doubt = replace(healthy, grade=Grade.NOTE, state=state, cause=f"pod {pod.name} keeps running")
+            grade = Grade.DEGRADED if log and is_broken else Grade.NOTE
+            doubt = replace(healthy, grade=grade, state=state, cause=f"pod {pod.name} keeps running")
             return investigate(view, subject, replace(doubt, pod=pod, log=log, is_symptom=True))
     return healthy.behind(healthy.state, *(edit.finding() for edit in _edits(view, subject, healthy, ())[1][:3]))
 

@@ -40,7 +40,7 @@ def explain(view: View, pod: Pod, container: Container, kind: str, failure: str,
     sockets = _tcp_sockets(view, pod, container, probe)
     remedy = Fix("check the container's log, or change the probe", workload)
     if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
-        outcome = f"fails: {failure.splitlines()[0]}" if failure else "has not succeeded yet"
+        outcome = f"fails: {failure.splitlines()[0].rpartition('connect: ')[2]}" if failure else "has not succeeded yet"
         outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
         return symptom(
             "", f"{subject} {outcome}", remedy, field, error=failure if probe.exec or sockets.listening else ""

@@ -22,7 +22,7 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
     message = message[:MAX_MESSAGE_LENGTH]
     if denial := permissions.DENIAL.search(message):
         return wrong("", *permissions.reason(view, denial))
-    said, cause = errors.words(message), f"the API rejects it: {message}"
+    said, cause = errors.words(message), f"the API rejects it: {message.split(' is forbidden: ', 1)[-1]}"
     for kind in WEBHOOK_KINDS if "webhook" in said else ():
         for key in graph.listed_keys(view, kind, ""):
             for hook in (hook for hook in graph.last_state(view, key).get("webhooks") or () if hook["name"] in said):

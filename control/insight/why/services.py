@@ -269,8 +269,8 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                 name = workload["metadata"]["name"]
                 target, subject = label(kind, name), f"{kind} {name}, which creates the pods with the labels {text},"
                 if workload["spec"].get("replicas") == 0:
-                    remedy = scale_up(target, service.namespace)
-                    return note(UNREACHABLE, f"{subject} is scaled to 0", remedy, Field("spec.replicas", kind, name))
+                    fix = scale_up(target, service.namespace)
+                    return note(UNREACHABLE, f"{subject} is scaled to 0", fix, Field("spec.replicas", kind, name))
                 remedy = advise("find out why", "steer why {}", target, namespace=service.namespace)
                 idle = symptom(UNREACHABLE, f"{subject} has no running pods", remedy)
                 return dataclasses.replace(idle, origin=target, if_needed=kind == "DaemonSet")

@@ -60,7 +60,9 @@ def is_person(actor: str) -> bool:
 
 def fields(before: bytes, after: bytes) -> list[Change]:
     """Return the changed fields, except for status and bookkeeping annotations."""
-    differences = changes(msgspec.json.decode(before), msgspec.json.decode(after))
+    differences = changes(
+        *({"data": {}} | msgspec.json.decode(value) for value in (before, after))
+    )  # names a last key too
     return [change for change in differences if not change.path.startswith(BOOKKEEPING_PATHS)]
 
 

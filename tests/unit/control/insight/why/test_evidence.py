@@ -180,3 +180,20 @@ def test_a_cordon_is_not_suspected_of_a_crash():
     for document in (node(), node(unschedulable=True), pod(state=crashed(1))):
         world.put(document)
     assert "Node" not in world.why("Pod", "web").answer
+
+
+def test_a_setting_that_cannot_reach_a_pod_is_not_suspected():
+    world = World()
+    owner = {**OWNER, "name": "web-1", "uid": deployed(world)}
+    world.change("Deployment", "web", spec=spec(revisionHistoryLimit=5))
+    world.put(pod(state=crashed(1), labels=WEB, owner=owner), AGENT)
+    assert "revisionHistoryLimit" not in world.why("Deployment", "web").cause
+
+
+@pytest.mark.parametrize(
+    ("line", "severity"), [("bad address 'db'", "warning"), ("error: 404", "info"), ("WARN bad address 'db'", "")]
+)
+def test_a_ready_pod_is_harmed_only_if_its_error_names_a_real_fault(line, severity):
+    world = cluster()
+    world.logs["web"] = [line]
+    assert world.why("Service", "web").severity == severity
