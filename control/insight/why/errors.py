@@ -13,7 +13,7 @@ from typing import Any, Final
 from control.insight.why import graph, spelling
 from control.insight.why.explanation import Field
 from control.insight.why.view import View
-from steersman.types import Pod
+from steersman.types import Pod, Service
 
 MAX_QUOTE_LENGTH: Final = 160  # characters
 MAX_LINE_LENGTH: Final = 2048  # characters of a line that are examined
@@ -118,5 +118,9 @@ def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Fie
         scores[field] += 3 * (is_whole + (is_near or (leaf in said and not leaf.islower())))
         # A script repeats its own errors, and paths share their directories.
         scores[field] += bool(own & literals) * (2 if ".command[" in field.path or leaf == "mountPath" else 4)
+    addressed = (
+        service.name for service in view.list(Service, pod.namespace) if f"//{service.spec.cluster_ip}:" in error
+    )
+    scores.update({Field("spec.clusterIP", "Service", name): 6 for name in addressed})
     best = scores.most_common(MAX_SETTINGS)
     return [field for field, score in best if 2 * score > best[0][1]]

@@ -136,6 +136,8 @@ def _edits(
     workload, _ = graph.template_of(view, failing)
     age_s = view.seconds_since(graph.last_state(view, workload).get("metadata", {}).get("creationTimestamp"))
 
+    is_pending = problem.pod is not None and not problem.pod.spec.node_name
+
     def is_mentioned(key: Key, change: Change) -> bool:
         paths = (path for place, path in places if place == key)
         values = errors.words(str(change.before)[:1024]) ^ errors.words(str(change.after)[:1024])
@@ -149,9 +151,10 @@ def _edits(
         if workload.resource.kind not in ("Pod", "Job") and (view.now - edit.write.time).total_seconds() > age_s:
             return False
         if edit.key.resource.kind in ADMITTING:
-            return problem.pod is not None and not problem.pod.spec.node_name
+            return is_pending
         paths = [change.path for change in edit.differences] if edit.key.resource.kind in graph.WORKLOADS else []
-        if paths and not any(path.startswith(REACHING_PODS) for path in paths):
+        runs = problem.is_symptom or (problem.pod is not None and not is_pending)
+        if paths and not any(path.startswith(REACHING_PODS if runs else "spec.replicas") for path in paths):
             return False
         return problem.is_symptom or (edit.key == workload and began is not None)
 

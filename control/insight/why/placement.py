@@ -6,7 +6,7 @@ current state. A scheduled pod is checked against the state just before its bind
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from statistics import mode
 from typing import Final
@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from control.insight.why import claims, devices, spelling
+from control.insight.why import claims, devices, graph, spelling
 from control.insight.why.explanation import Explanation, Field, Grade, listed, several, wrong
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
@@ -119,10 +119,25 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     if (unbound := claims.of_pod(view, pod.namespace, names)) and unbound.cause:
         return replace(unbound.behind(STATE, *findings), grade=Grade.WRONG)
     cause, remedy = _explain_refusal(view, nodes, info, refused, eligible, workload)
+    if (
+        workload.startswith("deployment/")
+        and place(node_table(view, _old_pods(view, pod)), info, PROFILE, FilterCache()).node
+    ):
+        cause += ". It would fit without the Deployment's old pods, which wait for it"
+        remedy = Fix("raise strategy.rollingUpdate.maxUnavailable, so that an old pod stops first", workload)
     paths = (
         path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in pod.spec.containers
     )
     return wrong("", cause, remedy, *map(Field, paths)).behind(STATE, *findings)
+
+
+def _old_pods(view: View, pod: Pod) -> set[str]:
+    """Return the UIDs of the pods from other templates of the same workload."""
+    others = [other for other in view.list(Pod, pod.namespace) if other.metadata.controller != pod.metadata.controller]
+    own, *workloads = (
+        graph.template_of(view, graph.key(view, "Pod", pod.namespace, each.name)) for each in (pod, *others)
+    )
+    return {other.uid for other, workload in zip(others, workloads, strict=True) if workload == own}
 
 
 def _decisive_refusal(nodes: NodeTable, pod: PodInfo, refused: Sequence[RefusalCount]) -> tuple[RefusalCount, Mask]:
@@ -354,7 +369,7 @@ def _reason(view: View, pod: Pod, node: str) -> str:
     return f"of {several(len(others) + 1, 'feasible node')}, {SCORES.get(best, best)}"
 
 
-def node_table(view: View) -> NodeTable:
+def node_table(view: View, without: Collection[str] = ()) -> NodeTable:
     """The nodes and the pods on them, as the scheduler sees them."""
     nodes = NodeTable()
     nodes.volumes = VolumeLookup(
@@ -371,10 +386,7 @@ def node_table(view: View) -> NodeTable:
         nodes.set_node(node)
     for namespace in view.list(Namespace):
         nodes.label_namespace(namespace.name, namespace.metadata.labels)
-    for pod in _scheduled_pods(view):
-        nodes.place(pod_info(pod), pod.spec.node_name)
+    for pod in view.list(Pod):
+        if pod.spec.node_name and not pod.finished and pod.uid not in without:
+            nodes.place(pod_info(pod), pod.spec.node_name)
     return nodes
-
-
-def _scheduled_pods(view: View) -> Iterator[Pod]:
-    return (pod for pod in view.list(Pod) if pod.spec.node_name and not pod.finished)

@@ -140,9 +140,8 @@ def _of_port(
     if others and listeners.of_port(view, service, port, others, connect=connect).grade is Grade.FINE:
         cause = f"{verdict.cause}: the selector also matches {workload}"
         remedy = fix_spec(f"narrow the selector, unless {workload} should serve this port too", service)
-        return dataclasses.replace(
-            verdict, cause=cause, remedy=remedy, origin=label("service", service.name), is_symptom=False
-        )
+        broad = wrong(verdict.state, cause, remedy, Field("spec.selector", "Service", service.name))
+        return dataclasses.replace(broad, origin=label("service", service.name), pod=faulty)
     return dataclasses.replace(verdict, origin=workload)
 
 

@@ -73,15 +73,32 @@ def test_a_secrets_key_is_named_without_its_values():
     )
 
 
-def test_a_working_replica_shows_the_difference_and_proves_the_patch():
+def rollout(on="node-1", **container):
+    """A Deployment whose old pod works, and whose new pod crashes or has no node."""
     world = World()
+    world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world, "app:1", 1)}
-    world.put(pod("old", ready=True, labels=WEB, owner=owner, container={"image": "app:1"}), AGENT)
+    world.put(pod("old", ready=True, labels=WEB, owner=owner, container={"image": "app:1", **container}), AGENT)
     world.change("Deployment", "web", spec=spec("app:2", 1))
     newer = world.view().get("ReplicaSet", "default", "web-1") | {"spec": spec("app:2", 1)}
     identity = {"name": "web-2", "uid": "new"}
     world.put(newer | {"metadata": newer["metadata"] | identity}, "deployment-controller")
-    world.put(pod("new", crashed(1), labels=WEB, owner=OWNER | identity, container={"image": "app:2"}), AGENT)
+    world.put(
+        pod("new", crashed(1), on, labels=WEB, owner=OWNER | identity, container={"image": "app:2", **container}), AGENT
+    )
+    return world
+
+
+@pytest.mark.parametrize(
+    "need", [{"ports": [{"containerPort": 80, "hostPort": 80}]}, {"resources": {"requests": {"cpu": "2"}}}]
+)
+def test_an_update_is_not_blamed_when_old_pods_are_in_its_way(need):
+    answer = rollout("", **need).why("Deployment", "web")
+    assert ("maxUnavailable" in answer.fix, "image" in answer.cause, answer.patch) == (True, False, None)
+
+
+def test_a_working_replica_shows_the_difference_and_proves_the_patch():
+    world = rollout()
     answer = world.why("Deployment", "web")
     assert "pod old works, and this pod differs in spec.containers[c].image: app:1 -> app:2" in texts(answer)
     assert answer.patch.changes == ("spec.template.spec.containers[c].image: app:2 -> app:1",)
