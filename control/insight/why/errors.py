@@ -116,6 +116,7 @@ def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Fie
         )
         leaf = field.path.rpartition(".")[2]
         scores[field] += 3 * (is_whole + (is_near or (leaf in said and not leaf.islower())))
+        scores[field] *= 2 if isinstance(value, bool) else 1  # a switch that governs the error is rarely innocent
         # A script repeats its own errors, and paths share their directories.
         scores[field] += bool(own & literals) * (2 if ".command[" in field.path or leaf == "mountPath" else 4)
     addressed = (

@@ -122,7 +122,10 @@ def _described(view: View, places: Sequence[tuple[Key, str]]) -> str:
     for key, path in places:
         value = graph.settings(view, key).get(path) if key.resource.kind != "Secret" else None
         shown = story.short(value) if isinstance(value, str | int) else ""
-        paths.setdefault(key, []).append(path.rpartition("template.spec.")[2] + (shown and f"={shown}"))
+        names, name = paths.setdefault(key, []), path.rpartition("template.spec.")[2]
+        if names:  # name a container once
+            name = name.removeprefix(names[0].partition("].")[0] + "].")
+        names.append(name + (shown and f"={shown}"))
     return "; ".join(f"{key}: {', '.join(names)}" for key, names in paths.items())
 
 

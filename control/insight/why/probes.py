@@ -35,12 +35,13 @@ def last_failure(events: Sequence[Event], kind: str) -> str:
 def explain(view: View, pod: Pod, container: Container, kind: str, failure: str, workload: str) -> Explanation:
     """Explain a probe's failure. Only the pod's sockets can show whether the probe or the program is at fault."""
     probe = probe_of(container, kind) or Probe()
+    failure = failure if probe.exec else failure.rpartition("connect: ")[2]  # the start repeats the probe's settings
     subject = f"the {kind} probe of container {container.name} ({_action(probe)})"
     field, number = Field.of(pod, container, f"{kind}Probe"), _port_number(container, probe)
     sockets = _tcp_sockets(view, pod, container, probe)
     remedy = Fix("check the container's log, or change the probe", workload)
     if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
-        outcome = f"fails: {failure.splitlines()[0].rpartition('connect: ')[2]}" if failure else "has not succeeded yet"
+        outcome = f"fails: {failure.splitlines()[0]}" if failure else "has not succeeded yet"
         outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
         return symptom(
             "", f"{subject} {outcome}", remedy, field, error=failure if probe.exec or sockets.listening else ""
