@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -225,7 +224,10 @@ def test_kubectl_apply_changes_nothing_and_repeats_no_job(cluster: Cluster) -> N
 
 @pytest.mark.parametrize("workload", ["deployment/web", "statefulset/db"])
 def test_a_rollout_can_be_undone(cluster: Cluster, workload: str) -> None:
-    assert re.search(r"(web|db):1", cluster.program(f"kubectl rollout undo -n shop {workload} --dry-run=client"))
+    get_image = f"kubectl get -n shop {workload} -o jsonpath={{.spec.template.spec.containers[0].image}}"
+    assert cluster.program(get_image).endswith(":2")
+    cluster.program(f"kubectl rollout undo -n shop {workload}")
+    assert cluster.program(get_image).endswith(":1")
 
 
 def test_server_side_apply_changes_and_removes_its_fields(cluster: Cluster) -> None:

@@ -58,6 +58,8 @@ def test_a_pod_in_the_mesh_is_nobody_to_the_api(authority):
     certificate = x509.load_pem_x509_certificate(pem)
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     assert names.get_values_for_type(x509.UniformResourceIdentifier) == [identity]
+    caller = SubjectCache().caller(pem)
+    assert (caller.user, caller.groups) == ("system:anonymous", {"system:unauthenticated"})
     assert not list(certificate.subject)
     certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.certificate_pem))
 
