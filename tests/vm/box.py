@@ -34,9 +34,11 @@ runuser -u vagrant -- env PIP_INDEX_URL=file:///mnt/2/simple bash -ec '
   rm -rf .cache'
 userdel vagrant  # cloud-init creates the user again, with the same ID
 rm -r /etc/sudoers.d/build /var/lib/apt/lists/*
-: >/etc/apt/sources.list
+. /etc/os-release
+printf 'deb https://deb.debian.org/%s main\\n' "debian $VERSION_CODENAME"{,-updates} \\
+  "debian-security $VERSION_CODENAME-security" >/etc/apt/sources.list
 systemctl disable containerd prometheus  # the roles start what they need
-systemctl mask apt-daily.timer apt-daily-upgrade.timer man-db.timer
+systemctl mask apt-daily.timer apt-daily-upgrade.timer apt-listchanges.timer man-db.timer
 """
 
 
@@ -53,13 +55,13 @@ def mirrors() -> tuple[Path, Path]:
     return mirror.debian(SUITE, BUILDER_PACKAGES + HOST_PACKAGES), mirror.python_index(PYTHON, ["mitogen>=0.3.54"])
 
 
-def preinstalled() -> Path:
+def preinstalled(*, emulated: bool = True) -> Path:
     """A disk with all packages, and with a build of this checkout."""
     with tempfile.TemporaryDirectory() as directory:
         sources = Path(directory, "sources.tar.gz")
         run("env", "SOURCE_DATE_EPOCH=1", "ruby", ROOT / "scripts/vagrant/sources.rb", sources)
         files: dict[str, str | Path] = {"tmp/sources.tar.gz": sources, "etc/profile.d/mitogen.sh": MITOGEN}
-        return image.customized(SUITE, HOST_PACKAGES, files, BUILD, mirrors())
+        return image.customized(SUITE, HOST_PACKAGES, files, BUILD, mirrors(), emulated=emulated)
 
 
 def image_directory(disk: Path) -> Path:
@@ -103,7 +105,7 @@ def main() -> None:
     ]
     if not keys:
         parser.error("Vagrant's public key was not found: run `apt-get install vagrant vagrant-libvirt`")
-    pack(preinstalled(), options.output, options.size, keys)
+    pack(preinstalled(emulated=False), options.output, options.size, keys)
     print(f"Built {options.output}. To remove Vagrant's copy of an older one: vagrant box remove steersman/debian13")
 
 

@@ -26,7 +26,7 @@ p15: start={EFI_START_MIB}MiB, size={ROOT_START_MIB - EFI_START_MIB}MiB, type="E
 p1: start={ROOT_START_MIB}MiB, size={ROOT_MIB}MiB, type="Linux root (x86-64)", uuid={ROOT_UUID}
 """
 FILES = {
-    "etc/apt/sources.list": "",  # cloud-init writes the sources
+    "etc/apt/sources.list": "",  # `customized` guests get their own sources
     "etc/cloud/cloud.cfg.d/01_debian_cloud.cfg": "apt: {generate_mirrorlists: true}\n",
     # Not in Debian's image. A guest without a seed must not look for a cloud's metadata service.
     "etc/cloud/cloud.cfg.d/99_seed_only.cfg": "datasource_list: [ NoCloud, None ]\n",
@@ -93,14 +93,17 @@ def customized(
     files: Mapping[str, str | Path] | None = None,
     script: str = "",
     mounts: Iterable[Path] = (),
+    *,
+    emulated: bool = True,
 ) -> Path:
-    """The cloud image, tuned for emulation, after work that would take an emulated CPU too long.
+    """The cloud image after work that would take an emulated CPU too long.
 
     Installs `packages`, writes `files` (text, or a file to copy), and runs `script` without a network. The script can
-    read `mounts`, which are entries of the cache, as /mnt/1, /mnt/2 and so on.
+    read `mounts`, which are entries of the cache, as /mnt/1, /mnt/2 and so on. With `emulated`, the kernel trades
+    security for speed.
     """
     base, packages, mounts = cloud_image(suite), sorted(packages), list(mounts)
-    contents = {**EMULATION_FILES, **(files or {})}
+    contents = {**(EMULATION_FILES if emulated else {}), **(files or {})}
     digests = {
         name: hashlib.sha256(content.read_bytes()).digest() if isinstance(content, Path) else content
         for name, content in contents.items()

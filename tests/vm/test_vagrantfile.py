@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import shutil
 import subprocess
 import tarfile
 from pathlib import Path
@@ -32,9 +33,9 @@ def simulate(system, cpu: "x86_64", programs: [], sockets: [], apple_silicon: fa
   Steersman::Workstation.send(:remove_const, :LIBVIRT_SOCKETS)
   Steersman::Workstation.const_set(:LIBVIRT_SOCKETS, sockets)
 end
-def machine(provider)
+def machine(provider, checkout = "{ROOT}")
   require "vagrant-libvirt"
-  Vagrant::Environment.new(cwd: "{ROOT}").machine(:"node-1", provider)
+  Vagrant::Environment.new(cwd: checkout).machine(:"node-1", provider)
 end
 """
 IMAGE = "debian-13-generic-amd64.tar.xz"
@@ -190,6 +191,19 @@ def test_a_new_machine_gets_its_clusters_debian_release(tmp_path: Path, existing
     assert ruby(tmp_path, code).startswith(f"steersman-debian{release}-")
 
 
+@pytest.mark.parametrize(("existing", "expected"), [(None, "debian13"), ("steersman/debian12", "debian12")])
+def test_a_cluster_keeps_its_offline_box(tmp_path: Path, existing: str | None, expected: str) -> None:
+    if existing:
+        record_machine(tmp_path, existing)
+    shutil.copy(ROOT / "Vagrantfile", tmp_path)
+    (tmp_path / "scripts").symlink_to(ROOT / "scripts")
+    (tmp_path / "build").mkdir()
+    for release in (12, 13):
+        (tmp_path / f"build/steersman-debian{release}.box").touch()
+    name, urls = ruby(tmp_path, "machine(:libvirt, Dir.home).config.vm.then { |vm| [vm.box, vm.box_url] }")
+    assert (name, urls) == (f"steersman/{expected}", [f"{tmp_path}/build/steersman-{expected}.box"])
+
+
 def test_a_mirror_of_debian_12_keeps_working_and_is_downloaded_once(tmp_path: Path, mirror: Path) -> None:
     assert "/boxes/steersman-debian13-amd64/" in ruby(tmp_path, BUILD_BOX)
     image = (mirror / IMAGE).rename(mirror / "debian-12-generic-amd64-20250316-2053.tar.xz")
@@ -197,6 +211,9 @@ def test_a_mirror_of_debian_12_keeps_working_and_is_downloaded_once(tmp_path: Pa
     box = ruby(tmp_path, BUILD_BOX)
     assert "/boxes/steersman-debian12-amd64/" in box
     image.unlink()
+    assert ruby(tmp_path, BUILD_BOX) == box
+    record_machine(tmp_path, "steersman-debian12-amd64")
+    shutil.rmtree(mirror)
     assert ruby(tmp_path, BUILD_BOX) == box
 
 
