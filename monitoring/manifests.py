@@ -7,15 +7,14 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 from urllib.parse import unquote, urlsplit
 
 import yaml
 
 from monitoring.prometheus import configuration
 from steersman import quantity
-
-Document = dict[str, Any]
+from steersman._document import Document
 
 DIRECTORY: Final = Path(__file__).parent
 NAMESPACE: Final = "steersman-monitoring"

@@ -8,7 +8,6 @@ import shutil
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
@@ -18,6 +17,7 @@ from node.pressure.settings import MEMORY, STORAGE, PressureSettings
 from node.registration import Registration
 from node.runtime.interface import Image
 from steersman import quantity
+from steersman._document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import podencryption
 from steersman_common.nodebalancer import PORTS_IN_USE, format_ports
@@ -25,8 +25,6 @@ from steersman_common.nodebalancer import PORTS_IN_USE, format_ports
 MAX_PODS = 110  # the kubelet's default
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
 POD_NETWORK_PROBLEM = "PodNetworkProblem"  # a condition that the node has only while it is True
-
-Document = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,13 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.types import Job
 from steersman_common import localvolumes as local
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
-
-Document = dict[str, Any]
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (

@@ -12,7 +12,7 @@ taken as complete.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -20,8 +20,8 @@ from control import registry
 from control.registry import Resource
 from control.registry.versions import PureConversion
 from control.store.interface import Event, EventBatch, KeyValue
+from steersman._document import Document
 
-Document = dict[str, Any]
 Spliced = tuple[bytes, int]  # bytes, and where the revision is inserted
 
 

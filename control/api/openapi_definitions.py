@@ -11,8 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from control.registry import Resource, enums, schemas
-
-Document = dict[str, Any]
+from steersman._document import Document
 
 META: Final = schemas.META
 GVK: Final = "x-kubernetes-group-version-kind"

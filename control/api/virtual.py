@@ -16,15 +16,14 @@ virtual resource has a known schema. A handler returns the response document, or
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NoReturn, Protocol
+from typing import NoReturn, Protocol
 
 from control.api.selection import Selection
 from control.identity import Caller
 from control.registry import Resource, fields
+from steersman._document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-
-Document = dict[str, Any]
 
 
 class Virtual(Protocol):

@@ -26,7 +26,8 @@ from typing import Any, Final
 import msgspec
 
 from control.insight.state.collector import CACHE_TTL_S, Stored
-from control.insight.state.families import Document, controller
+from control.insight.state.families import controller
+from steersman._document import Document
 from steersman_common.changes import LAST_APPLIED
 
 Labels = dict[str, str]

@@ -84,7 +84,7 @@ from control.registry.kinds import (
 )
 from control.registry.kinds.pods.lifecycle import bind
 from control.registry.merge import JSON, MERGE, STRATEGIC, apply_patch, three_way_apply
-from control.registry.resources import Column, Document, Registry, Resource, spec_of
+from control.registry.resources import Column, Registry, Resource, spec_of
 from control.registry.scale import SCALES, from_scale, to_scale
 from control.registry.strategy import (
     Deletion,
@@ -95,6 +95,7 @@ from control.registry.strategy import (
     should_delete_during_update,
 )
 from control.registry.tables import table
+from steersman._document import Document
 
 REGISTRY = Registry(
     (

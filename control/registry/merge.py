@@ -16,7 +16,8 @@ from typing import Any, Final
 from control.registry import codec, patches, strategic
 from control.registry.context import IGNORE, STRICT, WARN
 from control.registry.fielderrors import SHOWN_VALUE_LIMIT
-from control.registry.resources import Document, Resource
+from control.registry.resources import Resource
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError, Cause, bad_request
 from steersman_common.changes import LAST_APPLIED

@@ -19,11 +19,10 @@ from control.registry.context import STRICT, WARN
 from control.registry.fielderrors import ErrorList
 from control.registry.metadata import Format
 from control.registry.serialization import Serializer
+from steersman._document import Document
 from steersman._kinds import find_kind
 from steersman.errors import ApiError, bad_request
 from steersman_common import foreign
-
-Document = dict[str, Any]
 
 ALL_VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 

@@ -8,10 +8,11 @@ from typing import Any, Final
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource, ScalePaths
+from control.registry.resources import Column, Resource, ScalePaths
 from control.registry.selectors import parsed
 from control.registry.strategy import check_preconditions
 from control.registry.tables import created
+from steersman._document import Document
 from steersman.errors import ApiError, bad_request
 
 SCALES: Final = Resource(  # not served; only used to print a Scale as a Table

@@ -26,7 +26,8 @@ from control.registry.context import IGNORE, Context
 from control.registry.fielderrors import ErrorList, TooManyErrors
 from control.registry.kinds.core import NAMESPACES
 from control.registry.kinds.pods.lifecycle import grace_period
-from control.registry.resources import Document, Resource, spec_of
+from control.registry.resources import Resource, spec_of
+from steersman._document import Document
 from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError, Cause, bad_request, conflict
 

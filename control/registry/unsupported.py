@@ -12,7 +12,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final
 
-from control.registry.resources import Document, Resource
+from control.registry.resources import Resource
+from steersman._document import Document
 from steersman_common.intree import DRIVERS
 
 _CONTAINER: Final = (

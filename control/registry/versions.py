@@ -17,7 +17,8 @@ from typing import Any
 
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList
-from control.registry.resources import Document, Resource
+from control.registry.resources import Resource
+from steersman._document import Document
 
 Convert = Callable[[Document], Document]
 

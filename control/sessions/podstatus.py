@@ -8,11 +8,8 @@ Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod).
 
 from __future__ import annotations
 
-from typing import Any
-
 from control.sessions.documents import AGENT_CONDITIONS
-
-Document = dict[str, Any]
+from steersman._document import Document
 
 FINISHED = ("Succeeded", "Failed")
 RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")

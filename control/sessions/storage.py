@@ -11,6 +11,7 @@ import msgspec
 
 from control.sessions.documents import ClaimDocument, NodeDocument
 from control.sessions.feed import Feeds
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, forbidden
 from steersman.types import Node
@@ -25,8 +26,6 @@ NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # Node annotation with each
 # The conditions of a claim that is being expanded.
 PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")
 MAX_VOLUMES: Final = (1 << 31) - 1  # the largest count that a CSINode can store
-
-Document = dict[str, Any]
 
 
 def csi_node(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> Document:

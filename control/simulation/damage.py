@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from control import registry
 from control.registry.kinds.networking import ingress_backends
 from control.store.interface import KeyValue
+from steersman._document import Document
 from steersman_common.references import pod_references
 
-Document = dict[str, Any]
 IsReadable = Callable[[str, str, str], bool]  # by the kind's prefix in the store, a namespace and a name
 
 PODS: Final = "/core/pods/"

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from control import registry
 from control.ingress.ownership import RESERVED_HOSTS
@@ -18,10 +18,10 @@ from control.registry import Registry, Resource
 from control.simulation import damage
 from control.store.interface import KeyValue
 from steersman import quantity
+from steersman._document import Document
 from steersman.v1 import objects_pb2, simulation_pb2
 from steersman_common.changes import changes
 
-Document = dict[str, Any]
 Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key
 IsAllowed = Callable[[Resource, str, str], bool]  # whether the caller may read the object with this namespace and name

@@ -12,6 +12,7 @@ import click
 from lab.commands.base import Command
 from lab.lifecycle.provider import run
 from lab.topology import LabError
+from steersman._document import Document
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import (
     DATA_FORMATS,
@@ -23,8 +24,6 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.session import Session
 from steersman_cli.machine.progress import timed
-
-Document = dict[str, Any]
 
 COLUMNS = ("NAME", "PROVIDER", "VERSION", "ENDPOINT", "NUM_NODES", "STATUS", "CURRENT")
 MAX_NODES = 99

@@ -7,7 +7,7 @@ installed on the user's own machines. It is listed, but its hosts are not manage
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final
+from typing import Final
 
 from lab import contexts, readiness, resizing
 from lab.lifecycle.netns import NetnsProvider
@@ -16,6 +16,7 @@ from lab.lifecycle.vagrant import VagrantProvider
 from lab.topology import LabError, check_name
 from steersman import config as configuration
 from steersman import kubeconfig
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
@@ -25,8 +26,6 @@ from steersman_cli.commands.admin.drain import drain_node
 from steersman_cli.machine import invoker
 from steersman_cli.machine.progress import Progress
 from steersman_common.ipfamilies import host_of
-
-Document = dict[str, Any]
 
 STATUS_TIMEOUT_S: Final = 3.0  # a cluster that takes longer to answer is reported as unreachable
 ANSWER_S: Final = 15.0  # how long a reachable cluster may take to report its state; allows for a busy machine

@@ -7,16 +7,15 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Filesystem, Interface
 from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
+from steersman._document import Document
 from steersman.clock import rfc3339
 
 MIN_RATE_INTERVAL_S: Final = 1.0  # a reading that comes sooner reuses the previous rate
-
-Document = dict[str, Any]
 
 
 class Rates:

@@ -8,12 +8,12 @@ Sources: k8s.io/kubernetes/pkg/kubelet/kubelet_pods.go (phase) and status/genera
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from node.devices.allocation import resources_status
 from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
 from node.podspec.resources import pod_totals
+from steersman._document import Document
 from steersman.types.core import Container, Pod, VolumeMount
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.images import namespaces
@@ -39,7 +39,6 @@ REJECTED = "Pod was rejected: "  # starts the message of a pod that was not admi
 FINISHED = ("Succeeded", "Failed")  # phases
 RUNTIME_PREFIX = "containerd://"
 
-Document = dict[str, Any]
 Verdict = tuple[bool, str, str]  # whether a condition holds, with its reason and message
 
 

@@ -32,12 +32,11 @@ from typing import Any, Final
 
 import msgspec
 
+from steersman._document import Document
 from steersman.clock import parse_time
 from steersman_cli.backup.restic import BackupError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
 from steersman_common import snapshots
-
-Document = dict[str, Any]
 
 FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
 TAG: Final = "steersman"

@@ -11,9 +11,10 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
-from typing import Any, Final
+from typing import Final
 
 from steersman import quantity
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
@@ -31,8 +32,6 @@ from steersman_common import localvolumes as local
 from steersman_common import trash
 from steersman_common.shell import shell_command
 from steersman_common.volumedata import DATA_ID, RESTORING, State, belongs_to, data_id, is_provisioned, volume_state
-
-Document = dict[str, Any]
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
 RESTORED_TO: Final = (

@@ -14,13 +14,12 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.selection import of_kind
 from steersman_common import localvolumes as local
 from steersman_common import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
-
-Document = dict[str, Any]
 
 NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_LABEL}")

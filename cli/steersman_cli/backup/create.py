@@ -12,10 +12,11 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy, rfc3339
 from steersman.errors import ApiError
@@ -31,8 +32,6 @@ from steersman_cli.volumes import transfer
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import backups, snapshots
 from steersman_common.volumedata import State, volume_state
-
-Document = dict[str, Any]
 
 PAGE: Final = 500  # objects per request
 SMALL_PAGE: Final = 16  # so many of the largest objects fit into a response

@@ -9,10 +9,9 @@ import zlib
 from collections.abc import Callable
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman.manifests import manifests
 from steersman_cli.backup.restic import BackupError
-
-Document = dict[str, Any]
 
 GZIP_MAGIC: Final = b"\x1f\x8b"
 

@@ -7,9 +7,10 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman_cli.backup import catalog
-from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Document, Summary, tags_of
+from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_cli.backup.selection import claim_key, of_kind
 from steersman_common.volumedata import awaited_backup

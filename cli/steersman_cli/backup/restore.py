@@ -13,10 +13,11 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager, suppress
 from pathlib import Path, PurePosixPath
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
+from steersman._document import Document
 from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
@@ -41,8 +42,6 @@ from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
 from steersman_common.trash import TRASHED
 from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned
-
-Document = dict[str, Any]
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"

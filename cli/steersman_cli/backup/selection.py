@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
 from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare
 from steersman_common.references import claim_names
 from steersman_common.volumedata import State, awaited_backup, is_provisioned, volume_state
-
-Document = dict[str, Any]
 
 OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
 NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted

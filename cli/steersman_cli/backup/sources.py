@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman_cli.backup import catalog
 from steersman_cli.backup.catalog import SavedVolume
 from steersman_cli.backup.claims import VolumeRestorer
@@ -17,8 +18,6 @@ from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
 from steersman_common.shell import shell_command, shell_join
 from steersman_common.volumedata import awaited_backup, is_provisioned
-
-Document = dict[str, Any]
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 

@@ -11,14 +11,13 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import recovery
 from steersman_common import savedobjects as objects
-
-Document = dict[str, Any]
 
 FIELD_MANAGER: Final = "steer-restore"
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")

@@ -8,13 +8,12 @@ recorded nothing, so their claims are recognized by the project's label, or beca
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import Any, Final
+from typing import Final
 
 from steersman import quantity
+from steersman._document import Document
 from steersman_cli.compose import _binds
 from steersman_common.trash import RESTORED_CLAIM
-
-Document = dict[str, Any]
 
 PROJECT: Final = "compose.steersman.io/project"  # label of every object of a project
 MANAGED_BY: Final = "app.kubernetes.io/managed-by"

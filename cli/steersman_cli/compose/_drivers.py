@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
+from steersman._document import Document
 from steersman_cli.compose.notes import Notes
-
-Document = dict[str, Any]
 
 
 def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[str]) -> Document | None:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman_cli.compose.notes import Notes
-
-Document = dict[str, Any]
 
 GPU: Final = "nvidia.com/gpu"
 _VISIBLE_DEVICES: Final = "NVIDIA_VISIBLE_DEVICES"

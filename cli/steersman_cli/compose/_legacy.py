@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from steersman import streams
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Pod
@@ -24,8 +25,6 @@ from steersman_cli.compose._states import Service
 from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion
 from steersman_cli.compose.storage import object_name
 from steersman_common.changes import LAST_APPLIED
-
-Document = dict[str, Any]
 
 # In /proc/self/mountinfo: a directory that the agent made for a VOLUME of the image, and its path in the container.
 _IMAGE_VOLUME: Final = re.compile(r"^\S+ \S+ \S+ \S*/volumes/\d+ (\S+)", re.MULTILINE)

@@ -9,8 +9,8 @@ import asyncio
 import copy
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Any
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman_cli.compose import _binds
@@ -18,8 +18,6 @@ from steersman_cli.compose._states import ONE_OFF, POLL_S, Container
 from steersman_cli.compose.convert import SERVICE, Conversion, published_ports
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.running import START_TIMEOUT_S, StartError
-
-Document = dict[str, Any]
 
 
 def with_overrides(project: Project, name: str, keys: Document) -> Project:

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
+from steersman._document import Document
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import PodStorage, object_name
 from steersman_common import sysctls
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 from steersman_common.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck
 from steersman_common.durations import parse_duration
-
-Document = dict[str, Any]
 
 OTHER_LABELS: Final = "compose.steersman.io/labels"  # annotation of a pod: labels whose names Kubernetes does not allow
 LAB_MACHINE_ADDRESS: Final = "172.29.1.2"  # a lab's pods reach the machine's localhost at this address

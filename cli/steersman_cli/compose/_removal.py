@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Pod
@@ -16,8 +17,6 @@ from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
-
-Document = dict[str, Any]
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
@@ -13,8 +14,6 @@ from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
 from steersman_common.containeroptions import HEALTHY, valid_options_of
 from steersman_common.shell import shell_command
-
-Document = dict[str, Any]
 
 POLL_S: Final = 0.2
 WORKLOADS: Final = ("deployments", "daemonsets", "jobs")

@@ -7,12 +7,11 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman_cli.compose._gpus import GPU, gpu_count, gpu_environment
 from steersman_cli.compose.notes import Notes
 from steersman_common.containeroptions import health_command
 from steersman_common.durations import parse_duration
-
-Document = dict[str, Any]
 
 # Docker's defaults, except for the interval: dependent services should not wait 30 s for the first check.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3

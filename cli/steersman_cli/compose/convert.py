@@ -17,8 +17,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _binds, _claims, _colocation, _pods, networking, scheduling
 from steersman_cli.compose._claims import PROJECT as PROJECT  # noqa: PLC0414 - a released name here
@@ -27,8 +28,6 @@ from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project, ProjectError
 from steersman_cli.compose.storage import PodStorage, Storage, object_name
 from steersman_common.annotations import DNS_ALIASES
-
-Document = dict[str, Any]
 
 SERVICE: Final = "compose.steersman.io/service"
 IMAGE_DIGEST_ANNOTATION: Final = "compose.steersman.io/image"  # on a pod: its image's digest in the cluster's registry

@@ -5,14 +5,14 @@ from __future__ import annotations
 import hashlib
 import ipaddress
 from collections.abc import Callable, Iterable
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.deprecation import renamed_names
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import object_name
 from steersman_common import shell
 
-Document = dict[str, Any]
 # Builds an object with the project's namespace and labels from an API version, a kind and a name.
 Labelled = Callable[[str, str, str], Document]
 

@@ -7,8 +7,9 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
@@ -22,7 +23,6 @@ from steersman_cli.compose.project import Project
 from steersman_common import savedobjects, shell
 from steersman_common.annotations import DNS_GROUP
 
-Document = dict[str, Any]
 Say = Callable[[str], None]
 
 # Kinds that a project may have, besides its volumes.

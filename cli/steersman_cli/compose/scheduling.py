@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman_cli.compose._gpus import uses_gpus
 from steersman_cli.compose.notes import Notes
-
-Document = dict[str, Any]
 
 _CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
 _SUPPORTED_KEYS: Final = frozenset(

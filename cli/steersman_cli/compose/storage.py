@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _binds, _claims, _drivers
 from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
@@ -17,8 +18,6 @@ from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
 from steersman_cli.compose.scheduling import replicas
 from steersman_common.containeroptions import TMPFS_OPTION
-
-Document = dict[str, Any]
 
 DEFAULT_CLAIM_SIZE: Final = "10Gi"  # for a named volume without a size in its driver_opts
 MAX_COPIED_FILE_BYTES: Final = 1 << 20  # the largest file that fits into a ConfigMap

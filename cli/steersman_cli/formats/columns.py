@@ -10,9 +10,8 @@ from typing import Any
 import click
 
 from steersman import quantity
+from steersman._document import Document
 from steersman_common.jsonpath import JsonPathError, Template, relaxed
-
-Document = dict[str, Any]
 
 
 def table_of(columns: str, documents: Iterable[Document], *, headers: bool = True) -> list[list[str]]:

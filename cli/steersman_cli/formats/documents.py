@@ -13,13 +13,13 @@ from typing import Any, Final
 import click
 import msgspec
 
+from steersman._document import Document
 from steersman.texts import read_text
 from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_rows
 from steersman_cli.framework.session import label_of
 from steersman_cli.framework.yamltext import yaml_text
 
-Document = dict[str, Any]
 PLAIN: Final = ("json", "name", "yaml")
 # Formats that are written as FORMAT=TEMPLATE.
 TEMPLATES: Final = ("custom-columns", "go-template", "jsonpath", "jsonpath-as-json")

@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import click
 
@@ -175,6 +175,3 @@ async def single_target(session: Session, client: AsyncClient, words: Sequence[s
     if len(names) != 1:
         raise click.UsageError("specify exactly one object, such as `deploy/web` or `deploy web`")
     return names[0]
-
-
-Document = dict[str, Any]

@@ -8,7 +8,8 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from steersman import quantity
-from steersman_cli.migration.inventory import CLAIM, Document, Inventory, title, uid
+from steersman._document import Document
+from steersman_cli.migration.inventory import CLAIM, Inventory, title, uid
 from steersman_common.savedobjects import ORDER, controller_of, core_kind, is_history
 
 # Annotations in the target cluster. The first two hold the UID of the source cluster's namespace kube-system.

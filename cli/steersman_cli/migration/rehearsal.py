@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, cast
 
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -17,7 +18,7 @@ from steersman.simulation import simulate
 from steersman.transport import Transport
 from steersman.types import Node
 from steersman_cli.backup.writer import ObjectWriter
-from steersman_cli.migration.inventory import CLAIM, Document, claims_of, key, name, namespace, pod_template, uid
+from steersman_cli.migration.inventory import CLAIM, claims_of, key, name, namespace, pod_template, uid
 from steersman_cli.migration.plan import Level, Plan
 from steersman_cli.volumes import placement
 from steersman_common.savedobjects import core_kind, is_history

@@ -8,11 +8,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from steersman._document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import is_blank_default_account
 from steersman_cli.migration.inventory import (
     CLAIM,
-    Document,
     Inventory,
     annotations_of,
     key,

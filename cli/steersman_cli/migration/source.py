@@ -10,7 +10,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from steersman_cli.migration.inventory import Document, Inventory
+from steersman._document import Document
+from steersman_cli.migration.inventory import Inventory
 from steersman_common.savedobjects import group_and_kind
 
 FIELD_MANAGER: Final = "steer-migrate"

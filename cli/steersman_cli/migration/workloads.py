@@ -9,12 +9,12 @@ import json
 import re
 from typing import Final
 
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman_cli.migration import stopping
 from steersman_cli.migration.inventory import (
     CLAIM,
     WORKLOADS,
-    Document,
     Inventory,
     annotations_of,
     claims_of,

@@ -7,17 +7,16 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
-from typing import Any, Final
+from typing import Final
 from urllib.parse import urlencode
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.replacement import JOURNAL
 from steersman_common import localvolumes as local
 from steersman_common.trash import TrashedVolume
-
-Document = dict[str, Any]
 
 HOSTNAME: Final = "kubernetes.io/hostname"
 ORPHANED: Final = "Orphaned"

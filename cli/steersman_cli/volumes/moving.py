@@ -15,12 +15,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.types import Node
 from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare, list_volumes
-from steersman_cli.volumes.recovery import VOLUMES, Document, VolumeError
+from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
 from steersman_common import volumedata

@@ -7,8 +7,9 @@ import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
@@ -20,8 +21,6 @@ from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
 from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.shell import shell_command
-
-Document = dict[str, Any]
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 

@@ -9,11 +9,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from steersman import quantity
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
@@ -24,8 +25,6 @@ from steersman_common import localvolumes as local
 from steersman_common.shell import shell_command
 from steersman_common.trash import PERIOD, TrashedVolume
 from steersman_common.volumedata import DATA_ID, is_provisioned
-
-Document = dict[str, Any]
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"

@@ -12,13 +12,12 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import Final
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_common import localvolumes as local
-
-Document = dict[str, Any]
 
 VOLUMES: Final = "persistentvolumes"
 JOURNAL: Final = "steersman.io/replacement"

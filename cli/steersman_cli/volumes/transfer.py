@@ -7,15 +7,15 @@ import hashlib
 import json
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.recovery import VolumeError
 
-Document = dict[str, Any]
 Start = pb.VolumesStart
 Commit = Callable[[], Awaitable[pb.VolumeEnd]]
 

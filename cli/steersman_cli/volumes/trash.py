@@ -6,13 +6,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import Volume, list_trash
-from steersman_cli.volumes.recovery import CLAIMS, Document, VolumeError, get_or_none, matching, suggestion, until
+from steersman_cli.volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, suggestion, until
 from steersman_common.durations import days_as_hours, parse_duration
 from steersman_common.shell import shell_command
 from steersman_common.trash import (

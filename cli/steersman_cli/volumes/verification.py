@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from steersman._document import Document
 from steersman.client import AsyncClient
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, Document, VolumeError, get_or_none, until
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, get_or_none, until
 from steersman_common import volumedata
 
 

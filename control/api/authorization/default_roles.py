@@ -30,13 +30,13 @@ from control.api.authorization.notation import (
     READ_WRITE,
     STORAGE,
     WRITE,
-    Document,
     paths,
     rules,
 )
 from control.api.authorization.rules import EVERYTHING, Rule
 from control.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
+from steersman._document import Document
 from steersman_common.images import namespaces
 
 LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}

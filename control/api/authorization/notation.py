@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from control.api.authorization.rules import Rule
 
@@ -20,7 +20,6 @@ AUTHENTICATION, AUTHORIZATION = "authentication.k8s.io", "authorization.k8s.io"
 DEVICES: Final = "resource.k8s.io"
 EVENTS: Final = ("create patch update", "core events.k8s.io", "events")
 
-Document = dict[str, Any]
 Line = tuple[str, ...]
 
 

@@ -17,8 +17,8 @@ from typing import Any, Final
 import msgspec
 
 from control.api.authorization.default_roles import AUTOUPDATE, documents
-from control.api.authorization.notation import Document
 from control.api.authorization.rules import Rule, missing
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 

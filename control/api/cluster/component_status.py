@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from control.api.context import ApiContext
 from control.api.selection import Selection
@@ -17,12 +17,11 @@ from control.api.virtual import Virtual, selected
 from control.identity import Caller
 from control.registry.kinds.events import COMPONENT_STATUSES
 from control.store.interface import StoreError
+from steersman._document import Document
 from steersman.errors import not_found
 
 # The timeout of a linearizable read: well above an election's duration, and below clients' timeouts.
 WAIT_S: Final = 2.0
-
-Document = dict[str, Any]
 
 
 class ComponentStatuses(Virtual):

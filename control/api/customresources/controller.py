@@ -21,6 +21,7 @@ from control.registry.custom.definitions import CLEANUP, DEFINITIONS, condition,
 from control.registry.custom.naming import accepted
 from control.registry.fielderrors import at
 from control.store.interface import Event, KeyValue
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
@@ -28,7 +29,6 @@ from steersman.v1 import objects_pb2 as pb
 log = logging.getLogger("control.customresources")
 
 RETRY_S: Final = 1.0  # the delay before retrying after a failed write, or while objects remain to be deleted
-Document = dict[str, Any]
 TYPE: Final = pb.Type(api_version=DEFINITIONS.api_version, kind=DEFINITIONS.kind)
 
 

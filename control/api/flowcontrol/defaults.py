@@ -6,15 +6,14 @@ Two of each are mandatory: `exempt` and `catch-all` are always in force, even if
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from control.identity import ACCOUNTS, AUTHENTICATED, MASTERS, NODES, UNAUTHENTICATED
 from control.registry.kinds.flowcontrol import ANY, FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
+from steersman._document import Document
 
 AUTOUPDATE: Final = "apf.kubernetes.io/autoupdate-spec"  # annotation: whether a changed spec is reset
 MANDATORY: Final = frozenset(("exempt", "catch-all"))
-
-Document = dict[str, Any]
 
 
 def _object(kind: str, name: str, spec: Document) -> Document:

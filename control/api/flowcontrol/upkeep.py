@@ -16,9 +16,10 @@ from typing import Any, Final
 
 from control import registry
 from control.api.context import ApiContext
-from control.api.flowcontrol.defaults import AUTOUPDATE, LEVELS, MANDATORY, SCHEMAS, Document
+from control.api.flowcontrol.defaults import AUTOUPDATE, LEVELS, MANDATORY, SCHEMAS
 from control.api.flowcontrol.flows import PREFIX
 from control.registry.kinds.flowcontrol import FLOW_SCHEMAS, PRIORITY_LEVELS
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import rfc3339
 from steersman.errors import ApiError

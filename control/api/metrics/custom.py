@@ -17,7 +17,7 @@ Source: k8s.io/metrics, and the answers of prometheus-adapter.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from control import identity
 from control.api.context import ApiContext
@@ -27,6 +27,7 @@ from control.autoscale.prometheus import CustomRule, ExternalRule, Prometheus, m
 from control.autoscale.replicas import Sample, UnusableMetricError
 from control.registry import Resource
 from steersman import quantity, selectors
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.selectors import Selector
@@ -38,8 +39,6 @@ if TYPE_CHECKING:
 ALL: Final = "*"
 # The identity that lists objects by label, so that the caller needs permission only for the metrics.
 OBJECT_LISTER: Final = identity.member("measurements")
-
-Document = dict[str, Any]
 
 
 class CustomMetrics:

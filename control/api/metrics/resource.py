@@ -23,6 +23,7 @@ from control.autoscale.usage_history import Owners
 from control.identity import Caller
 from control.registry.kinds.metrics import CLAIM_METRICS, NODE_METRICS, POD_METRICS, cpu_text, memory_text
 from control.registry.resources import Resource
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import not_found
 from steersman.v1 import objects_pb2 as pb
@@ -31,7 +32,6 @@ PODS_PER_SLICE: Final = 500  # pods processed before yielding to the event loop:
 MAX_OWNERS, UID_LENGTH = 4, 36  # bound what the history keeps about a pod
 TIMEOUT_S: Final = 5.0  # for querying the leader, which answers from memory
 
-Document = dict[str, Any]
 Documents = list[Document]
 Ask = Callable[[pb.GetRequest | pb.ListRequest, Caller], Awaitable[Any]]  # reads on the leader; raises ApiError
 

@@ -21,13 +21,13 @@ from control.api.pythonpolicies.definition import GROUP, PLURAL, PREFIX, WORKING
 from control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError, check_sandbox
 from control.registry import Resource
 from control.store.interface import Watch
+from steersman._document import Document
 
 log = logging.getLogger("control.policies")
 
 FAILURES_MAX: Final = 3  # consecutive failures after which a policy is disabled
 AT_ONCE: Final = 8  # concurrent calls to different policies
 IMMUTABLE_METADATA: Final = ("name", "namespace", "uid", "resourceVersion")
-Document = dict[str, Any]
 Function = Mapping[str, Any]
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Any, Final
+from typing import Final
 
 from control.api.handlers import Handlers
 from control.api.local import LocalTransport
@@ -18,13 +18,13 @@ from control.api.pythonpolicies.definition import GROUP, KIND, WORKING
 from control.api.pythonpolicies.process import PolicyError
 from control.identity import AUTHENTICATED, Caller
 from steersman import ApiError, AsyncClient
+from steersman._document import Document
 from steersman.clock import Clock, Entropy, rfc3339
 
 log = logging.getLogger("control.policies")
 
 RESYNC_S: Final = 60.0
 DEBOUNCE_S: Final = 0.05  # so that several changes to an object cause one run
-Document = dict[str, Any]
 
 
 class _Changes:

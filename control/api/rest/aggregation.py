@@ -36,6 +36,7 @@ from control.http import body_of
 from control.identity import MEMBER_PREFIX, Caller
 from control.registry.custom.kinds import version_order
 from control.registry.kinds.apiregistration import API_SERVICES, availability
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
@@ -52,7 +53,6 @@ GROUP_PRIORITY, VERSION_PRIORITY = 17_000, 15  # the priorities of most API grou
 CUSTOM_PRIORITY: Final = 1_000
 CHUNK: Final = 32 << 10
 HEADER_SAFE: Final = "!#$&'*+-.^_`|~"  # punctuation allowed in a header name; other characters are percent-encoded
-Document = dict[str, Any]
 
 
 class Aggregation:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 import msgspec
 
@@ -21,10 +21,10 @@ from control.api.rest.negotiation import (
     not_acceptable,
 )
 from control.registry import Registry, Resource
+from steersman._document import Document
 
 AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
 AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")
-Document = dict[str, Any]
 
 # The (group, version, kind) of the subresources whose body is not of their parent's kind.
 SUBRESOURCE_KINDS: Final = {

@@ -11,8 +11,7 @@ from control.api.context import ApiContext
 from control.api.webhooks.matching import review_request
 from control.identity import Caller, service_account
 from control.registry import Resource
-
-Document = dict[str, Any]
+from steersman._document import Document
 
 
 def values_of(

@@ -14,11 +14,11 @@ import msgspec
 from control.api.webhooks.client import WebhookClient, WebhookError
 from control.registry.custom.definitions import CONVERSION_REVIEWS
 from control.registry.custom.kinds import Converter
+from steersman._document import Document
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 
 TIMEOUT_S: Final = 30.0  # the same as in Kubernetes
-Document = dict[str, Any]
 
 
 def converter_of(definition: Mapping[str, Any], client: WebhookClient, entropy: Entropy) -> Converter | None:

@@ -9,9 +9,9 @@ from control.admission import Request, View
 from control.identity import user_info
 from control.registry import Resource
 from control.registry.selectors import parsed
+from steersman._document import Document
 
 OPTIONS: Final = {"CREATE": "CreateOptions", "UPDATE": "UpdateOptions", "DELETE": "DeleteOptions"}  # CONNECT has none
-Document = dict[str, Any]
 
 
 class Mutator(NamedTuple):

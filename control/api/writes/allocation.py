@@ -13,7 +13,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -26,6 +26,7 @@ from control.registry import Resource, decode_stored
 from control.registry.kinds import services
 from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges
 from control.store.interface import Delete, Put
+from steersman._document import Document
 from steersman.errors import ApiError, Cause, invalid
 from steersman_common.ipfamilies import IPV6, Network, canonical, family_of
 
@@ -42,7 +43,6 @@ RESERVED_PORTS: Final = 86  # likewise the lowest node ports, 30000 to 30085 (KE
 # The resources that need the allocator. For namespaces, it adds the default objects.
 ALLOCATING_RESOURCES: Final = frozenset(("services", "nodes", "namespaces", SERVICE_RANGES.qualified))
 
-Document = dict[str, Any]
 Op = Put | Delete
 
 

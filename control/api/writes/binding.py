@@ -6,8 +6,6 @@ admission plug-ins and webhooks, because only schedulers may create them and the
 
 from __future__ import annotations
 
-from typing import Any
-
 from control import registry
 from control.api.context import ApiContext
 from control.api.writes.allocation import Allocator
@@ -17,10 +15,9 @@ from control.api.writes.plans import CHANGED, Change
 from control.identity import Caller
 from control.registry import Resource
 from control.store.interface import Put
+from steersman._document import Document
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
-
-Document = dict[str, Any]
 
 
 class Binding(Change):

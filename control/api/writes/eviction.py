@@ -14,7 +14,7 @@ Source: Kubernetes' registry of evictions, KEP-3017.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -25,6 +25,7 @@ from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Keys, Op
 from control.identity import Caller
 from control.store.interface import KeyValue, Put
+from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, Cause, forbidden
 from steersman.selectors import from_label_selector
@@ -35,8 +36,6 @@ from steersman.v1 import objects_pb2 as pb
 MAX_DISRUPTED: Final = 2_000
 UNPROTECTED_PHASES: Final = ("Succeeded", "Failed", "Pending")  # phases in which nobody relies on a pod
 BUDGET_VIOLATION_MESSAGE: Final = "Cannot evict pod as it would violate the pod's disruption budget."
-
-Document = dict[str, Any]
 
 
 class Eviction(Deletion):

@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import dataclasses
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from control.api import conversion
 from control.api.context import ApiContext
 from control.identity import Caller
 from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
+from steersman._document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-
-Document = dict[str, Any]
 
 CLIENT_MAX: Final = 256  # a client's name is truncated to this length, because the derived manager name is cached
 

@@ -22,11 +22,10 @@ from control.registry import Resource, codec, managedfields
 from control.registry.fielderrors import format_value
 from control.registry.patches import json_patch
 from control.registry.strategy import STALE
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
-
-Document = dict[str, Any]
 
 _FORMATS: Final = {pb.PatchRequest.JSON: "json", pb.PatchRequest.MERGE: "merge", pb.PatchRequest.STRATEGIC: "strategic"}
 SCALE_VERSION: Final = "autoscaling/v1"

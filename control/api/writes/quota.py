@@ -19,11 +19,11 @@ from control.api.context import ApiContext
 from control.registry import Resource, decode_stored, encode
 from control.registry.kinds.quotas import RESOURCE_QUOTAS
 from control.store.interface import Check, Delete, Put
+from steersman._document import Document
 from steersman.errors import ApiError
 
 ORDER: Final = "/allocations/quotas/"
 
-Document = dict[str, Any]
 Op = Put | Delete | Check
 
 

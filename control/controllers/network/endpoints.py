@@ -22,6 +22,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.network.endpointslice import SERVICE_LABEL, service_of
 from control.views import Endpoints
+from steersman._document import Document
 from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Result
 from steersman.types import EndpointSlice, Service
 from steersman_common.ipfamilies import families_of
@@ -32,8 +33,6 @@ TRUNCATED: Final = "endpoints.kubernetes.io/over-capacity"
 ADDRESSES_MAX: Final = 1000
 LOOPBACK: Final = ("127.", "::1")  # a standalone test member may have such an address, which is invalid in Endpoints
 API: Final = ("default", "kubernetes")  # gets Endpoints although it has no selector
-
-Document = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import datetime as dt
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.framework.ownerreferences import controller_reference
@@ -21,6 +21,7 @@ from control.controllers.network.endpoints import API
 from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
 from control.controllers.network.endpointslice import GENERATED_BASE_MAX, MANAGED_BY_LABEL, SERVICE_LABEL, service_of
 from control.views import Endpoints
+from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Service
@@ -31,7 +32,6 @@ SKIP_LABEL: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
 ADDRESSES_MAX: Final = 1000  # per slice, as in Kubernetes
 
-Document = dict[str, Any]
 Ports = tuple[tuple[str, int | None, str, str | None], ...]
 Group = tuple[str, Ports]  # address family and ports: what a slice's endpoints share
 

@@ -14,6 +14,7 @@ import msgspec
 
 from control.controllers.framework.ownerreferences import controller_reference
 from control.views import Pod
+from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
 from steersman._wallclock import elapsed_s
@@ -23,8 +24,6 @@ BURST: Final = 500  # pods created or deleted in one round: larger steps would h
 PENDING_LIMIT: Final = 10_000  # the most Pending pods per owner; more are created as these start
 GENERATED_BASE_MAX: Final = 58  # a generated pod name has 5 more characters, and 63 is the most a host name may have
 DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
-
-Document = dict[str, Any]
 
 
 def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | None, plan: Plan) -> int:

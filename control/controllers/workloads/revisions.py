@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -19,13 +19,12 @@ from control.controllers.framework.dependents import selector_of
 from control.controllers.framework.ownerreferences import claim, controller_reference
 from control.controllers.workloads.rollout import NAME_MAX, template_hash
 from control.views import ControllerRevision, DaemonSet, StatefulSet
+from steersman._document import Document
 from steersman._reconciliation.intents import Create, Delete, Patch, Plan
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.names import LABEL_MAX
 
 HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision
-
-Document = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

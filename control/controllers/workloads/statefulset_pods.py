@@ -14,10 +14,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import controller_reference
-from control.controllers.workloads.pods import Document, pod_document
+from control.controllers.workloads.pods import pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
 from control.views import Pod, StatefulSet
 from steersman import quantity
+from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Patch, Plan, RecordEvent
 from steersman.types import KubeObject

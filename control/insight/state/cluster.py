@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from typing import Final
 
 from control.insight.state.families import (
-    Document,
     Family,
     KindFamilies,
     Labels,
@@ -27,6 +26,7 @@ from control.insight.state.families import (
     value,
 )
 from steersman import quantity
+from steersman._document import Document
 
 ROLE: Final = "node-role.kubernetes.io/"
 

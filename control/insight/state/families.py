@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from steersman import quantity
+from steersman._document import Document
 from steersman.clock import parse_time
 
-Document = dict[str, Any]
 Labels = Mapping[str, str]
 Sample = tuple[Labels, float]
 Series = Callable[[Document], Iterable[Sample]]

@@ -8,7 +8,6 @@ from typing import Any, Final
 from control.insight.state.families import (
     COUNTER,
     STATES,
-    Document,
     Family,
     KindFamilies,
     Labels,
@@ -24,6 +23,7 @@ from control.insight.state.families import (
     state,
     time,
 )
+from steersman._document import Document
 
 PHASES: Final = ("Pending", "Succeeded", "Failed", "Unknown", "Running")
 REASONS: Final = ("Evicted", "NodeAffinity", "NodeLost", "Shutdown", "UnexpectedAdmissionError")

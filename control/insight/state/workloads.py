@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from control.controllers.workloads.rollout import scaled
 from control.insight.state.families import (
-    Document,
     Family,
     KindFamilies,
     Labels,
@@ -26,6 +25,7 @@ from control.insight.state.families import (
     value,
 )
 from steersman import quantity
+from steersman._document import Document
 
 
 def _bound(field: str) -> Series:

@@ -8,8 +8,9 @@ from typing import Any, Final
 
 import msgspec
 
-from control.insight.undo.timeline import Document, Version
+from control.insight.undo.timeline import Version
 from control.registry import Resource
+from steersman._document import Document
 from steersman_common.changes import ABSENT, LAST_APPLIED, NAMES, changes
 
 USER_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -17,10 +17,9 @@ from control.insight.why.view import View
 from control.registry import Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.history import PastWrite
+from steersman._document import Document
 from steersman.types.core import ObjectReference
 from steersman_common.savedobjects import controller_of, is_ephemeral_claim
-
-Document = dict[str, Any]
 
 CLAIMS: Final = "persistentvolumeclaims"
 VOLUMES: Final = "persistentvolumes"

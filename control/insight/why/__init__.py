@@ -48,9 +48,10 @@ from control.insight.why import (
 from control.insight.why.explanation import Explanation, Field, Grade, by_severity, label, listed
 from control.insight.why.inspector import Unchecked
 from control.insight.why.offers import answer_of
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry import Resource
 from steersman import types
+from steersman._document import Document
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
 from steersman.types import KubeObject

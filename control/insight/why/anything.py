@@ -21,8 +21,9 @@ from control.insight.why.explanation import (
     warnings,
     wrong,
 )
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry import Resource
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.types import Pod
 from steersman.types.meta import PartialObject

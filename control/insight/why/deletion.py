@@ -12,9 +12,10 @@ from control.insight.why.explanation import Explanation, Grade, as_clause, condi
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.pods import DISRUPTIONS
 from control.insight.why.story import DELETION_MARK, deletion_request, is_person, root, story, writer
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Node, Pod

@@ -18,7 +18,8 @@ from control.insight.why.explanation import Explanation, Field, Grade, label, se
 from control.insight.why.fixes import Fix, Remedy, in_namespace
 from control.insight.why.graph import Key
 from control.insight.why.timeline import Edit
-from control.insight.why.view import Document, View, per_view
+from control.insight.why.view import View, per_view
+from steersman._document import Document
 from steersman.answers import Finding, LogReference
 from steersman.types import Pod
 from steersman_common.changes import Change, changes

@@ -11,7 +11,8 @@ from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.insight.why import requests, services
 from control.insight.why.explanation import Explanation, Grade, conditions_of, note, wrong
 from control.insight.why.fixes import Fix
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman_common.inspections import Url
 

@@ -15,8 +15,9 @@ from control.insight.why import configuration, dependencies, graph, pods, servic
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, wrong
 from control.insight.why.fixes import Fix, Remedy, fix_spec
 from control.insight.why.listeners import target_port
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from steersman import quantity
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.types import Node, Pod, Service
 from steersman.types.core import Container

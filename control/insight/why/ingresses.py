@@ -13,8 +13,9 @@ from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, foreignsettings, requests, services
 from control.insight.why.explanation import Explanation, Grade, label, listed, note, warnings, wrong
 from control.insight.why.fixes import Fix, advise
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry.kinds.networking import ingress_backends
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject

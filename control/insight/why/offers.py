@@ -15,8 +15,9 @@ from control.insight.why import configuration, graph
 from control.insight.why.explanation import Explanation, Grade, with_pronoun
 from control.insight.why.fixes import Advice, Fix, Remedy
 from control.insight.why.pods import workload_of
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry import Resource, strategic
+from steersman._document import Document
 from steersman.answers import Answer, Patch
 from steersman.types import Pod
 from steersman.types.core import ObjectReference

@@ -20,8 +20,9 @@ from control.insight.why import graph
 from control.insight.why.explanation import Explanation, Grade, label, several
 from control.insight.why.inspector import Questions
 from control.insight.why.offers import SEVERITIES, answer_of
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
 from control.registry import Resource
+from steersman._document import Document
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
 from steersman.types import Namespace

@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from control.insight.why.explanation import label, listed
 from control.insight.why.fixes import Advice, Reason, Remedy, advise
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
+from steersman._document import Document
 from steersman.types import Pod
 from steersman_common.shell import shell_join
 

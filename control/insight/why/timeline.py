@@ -12,8 +12,9 @@ import msgspec
 from control.insight.why import graph, story
 from control.insight.why.explanation import conditions_of
 from control.insight.why.graph import Key
-from control.insight.why.view import Document, View, per_view
+from control.insight.why.view import View, per_view
 from control.store.history import PastWrite
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman_common.changes import Change

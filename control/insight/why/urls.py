@@ -17,7 +17,8 @@ from control.insight.why import certificates, connections, gateways, ingresses, 
 from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.requests import UNREACHABLE, Request
-from control.insight.why.view import Document, View
+from control.insight.why.view import View
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject

@@ -20,6 +20,7 @@ from control.insight.why.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
+from steersman._document import Document
 from steersman._wallclock import is_future
 from steersman.answers import LogReference
 from steersman.clock import parse_time
@@ -31,7 +32,6 @@ from steersman_common.durations import human_duration
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")
 P = ParamSpec("P")
-Document = dict[str, Any]
 # Takes a claim's namespace and name, and returns its PersistentVolumeClaimMetrics.
 MeasureClaim = Callable[[str, str], Document | None]
 # Takes a namespace and a log, and returns the log's last lines.

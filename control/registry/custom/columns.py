@@ -13,8 +13,9 @@ from typing import Any, Final
 from control.registry import codec
 from control.registry.custom import jsonpath
 from control.registry.fielderrors import ErrorList, at
-from control.registry.resources import Column, Document
+from control.registry.resources import Column
 from control.registry.tables import age, created
+from steersman._document import Document
 from steersman_common.jsonpath import Budget
 
 Columns = Sequence[Mapping[str, Any]]

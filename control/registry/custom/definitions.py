@@ -23,7 +23,8 @@ from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.structural import structural_problems
 from control.registry.custom.values import validate
 from control.registry.fielderrors import ErrorList, at, keyed
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
+from steersman._document import Document
 
 CLEANUP: Final = "customresourcecleanup.apiextensions.k8s.io"
 PATTERN_LIMIT: Final = 2_000_000  # RE2 instructions of all patterns: about a second to compile

@@ -11,7 +11,7 @@ from typing import Any
 
 from control.registry.codec import copy
 from control.registry.custom.definitions import condition, set_condition
-from control.registry.resources import Document
+from steersman._document import Document
 
 
 def accepted(crd: Mapping[str, Any], others: Iterable[Mapping[str, Any]], timestamp: str) -> Document:

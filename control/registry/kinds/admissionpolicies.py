@@ -12,9 +12,10 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.admissionregistration import GROUP, validate_match_conditions, validate_rule
 from control.registry.kinds.core import AGE, NAME
 from control.registry.policies.compiled import PATCHES, compile_policy
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import UNSET, created
+from steersman._document import Document
 
 ACTIONS: Final = ("Audit", "Deny", "Warn")
 REASONS: Final = ("Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized")

@@ -11,9 +11,10 @@ from control.registry.custom.definitions import validate_client_config
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.policies.compiled import condition_problem
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
+from steersman._document import Document
 
 OPERATIONS: Final = ("*", "CREATE", "UPDATE", "DELETE", "CONNECT")
 SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")

@@ -13,8 +13,9 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 GROUP_PRIORITY_MAX: Final = 20_000
 VERSION_PRIORITY_MAX: Final = 1_000

@@ -12,9 +12,10 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
+from steersman._document import Document
 
 DEFAULT_MAX_SURGE = DEFAULT_MAX_UNAVAILABLE = "25%"
 DEFAULT_HISTORY_LIMIT = 10  # old revisions to keep

@@ -15,10 +15,11 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
 from control.registry.versions import version_of
 from steersman import quantity
+from steersman._document import Document
 
 CPU_TARGET: Final = 80  # the default CPU utilization target, in per cent of the request
 STABILIZATION_MAX: Final = 3600  # seconds

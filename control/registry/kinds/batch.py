@@ -21,9 +21,10 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, age, created
+from steersman._document import Document
 from steersman.clock import parse_time
 from steersman.errors import bad_request
 from steersman_common.durations import human_duration

@@ -17,8 +17,9 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource, SubresourceUpdate
+from control.registry.resources import Column, Resource, SubresourceUpdate
 from control.registry.tables import NONE, UNKNOWN, created
+from steersman._document import Document
 from steersman_common.durations import human_duration
 
 GROUP: Final = "certificates.k8s.io"

@@ -10,8 +10,9 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.certificates import GROUP, validate_signer
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 BUNDLE_LIMIT: Final = 1 << 20  # bytes
 # A block cannot contain another block's marker, so the text is scanned once, however many blocks are unterminated.

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 
 def _default(document: Document) -> None:

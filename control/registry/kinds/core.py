@@ -18,8 +18,9 @@ from control.registry.kinds import services
 from control.registry.kinds.pods import defaults, ephemeral, lifecycle, printing, resize, validation
 from control.registry.kinds.pods.placement import TAINT_EFFECTS
 from control.registry.kinds.pods.warnings import of_pod
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
+from steersman._document import Document
 
 NAME = Column("Name", format="name", description="Name of the object")
 AGE = Column("Age", description="Time since the object was created")

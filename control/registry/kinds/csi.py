@@ -12,10 +12,11 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.storage import PARAMETERS_LIMIT
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import UNSET, created
 from steersman import quantity
+from steersman._document import Document
 
 # --- CSIDriver ------------------------------------------------------------------------------------------------------
 

@@ -16,8 +16,9 @@ from control.cel import types
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 GROUP: Final = "resource.k8s.io"
 REQUESTS_MAX: Final = 32  # per claim

@@ -10,8 +10,9 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import UNSET, created
+from steersman._document import Document
 
 ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000

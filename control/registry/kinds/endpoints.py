@@ -12,8 +12,9 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, created
+from steersman._document import Document
 
 MAX_LISTED_ENDPOINTS: Final = 3  # endpoints that the table lists; the rest are only counted
 

@@ -14,9 +14,10 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import age
 from control.registry.versions import version_of
+from steersman._document import Document
 
 REASON_MAX: Final = 128  # characters of reason, action and reportingInstance
 NOTE_MAX: Final = 1024  # bytes of an event's message

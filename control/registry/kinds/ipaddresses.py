@@ -10,8 +10,9 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 from steersman_common.ipfamilies import Network, parse_network
 
 PARENT_FIELDS: Final = ("resource", "name")

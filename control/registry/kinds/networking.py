@@ -16,9 +16,10 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.kinds.pods.handlers import validate_port_or_name
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
+from steersman._document import Document
 
 CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")

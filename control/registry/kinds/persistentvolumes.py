@@ -18,9 +18,10 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_node_selector
 from control.registry.kinds.pods.warnings import of_claim, of_volume
 from control.registry.kinds.storage import protect
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import UNSET, created
 from steersman import quantity
+from steersman._document import Document
 
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"

@@ -9,9 +9,10 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.apps import validate_count
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
+from steersman._document import Document
 
 NOT_SET = "N/A"
 COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")

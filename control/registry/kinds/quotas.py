@@ -14,9 +14,10 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.resources import STANDARD as STANDARD_RESOURCES
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
 from steersman import quantity
+from steersman._document import Document
 
 COUNTED: Final = (
     "pods",

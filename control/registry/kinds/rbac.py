@@ -14,9 +14,10 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
+from steersman._document import Document
 
 GROUP: Final = "rbac.authorization.k8s.io"
 USER, USERS_GROUP, SERVICE_ACCOUNT = "User", "Group", "ServiceAccount"

@@ -15,8 +15,9 @@ from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
 from control.registry.metadata import validate_labels
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import selector_text
+from steersman._document import Document
 
 
 def _default_controller(document: Document) -> None:

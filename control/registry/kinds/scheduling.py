@@ -12,8 +12,9 @@ from control.registry.kinds.pods.placement import validate_tolerations
 from control.registry.kinds.pods.resources import validate_resources
 from control.registry.kinds.pods.validation import PREEMPTION_POLICIES
 from control.registry.metadata import validate_labels
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 USER_PRIORITY_MAX: Final = 1_000_000_000  # higher values are reserved for the system classes
 SYSTEM_PREFIX: Final = "system-"

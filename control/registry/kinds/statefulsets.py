@@ -25,9 +25,10 @@ from control.registry.kinds.claims import default_claim_spec, validate_claim_spe
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.warnings import of_template
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, created, selector_text
 from steersman import quantity
+from steersman._document import Document
 
 # --- StatefulSet ----------------------------------------------------------------------------------------------------
 

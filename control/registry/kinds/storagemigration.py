@@ -9,8 +9,9 @@ from typing import Any
 
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document, Resource
+from control.registry.resources import Column, Resource
 from control.registry.tables import created
+from steersman._document import Document
 
 
 def _default(document: Document) -> None:

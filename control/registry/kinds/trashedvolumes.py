@@ -15,8 +15,9 @@ from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.values import validate
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Document
+from control.registry.resources import Column
 from control.registry.tables import created
+from steersman._document import Document
 from steersman_common.trash import GROUP, TrashedVolume
 
 _SPEC: Final = {

@@ -18,17 +18,17 @@ import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, reduce
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from control.registry.managedfields import entries as managers
 from control.registry.managedfields import fieldset, walks
 from control.registry.managedfields.entries import APPLY, BEFORE_FIRST_APPLY, UPDATE, Entry, FieldManager, identity
 from control.registry.managedfields.fieldset import Fields
 from control.registry.managedfields.schemas import KeyMissingError, Shape
+from steersman._document import Document
 from steersman.errors import ApiError, Cause
 from steersman_common.changes import LAST_APPLIED
 
-Document = dict[str, Any]
 KUBECTL: Final = "kubectl"  # this manager does not conflict with its own earlier client-side applies
 
 _STATUS: Final = fieldset.only("f:status")

@@ -33,8 +33,7 @@ from control.registry.managedfields.schemas import (
     Shape,
     members,
 )
-
-Document = dict[str, Any]
+from steersman._document import Document
 
 
 def owned(shape: Shape, document: Document) -> Fields:

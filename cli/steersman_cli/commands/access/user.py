@@ -12,6 +12,7 @@ import click
 
 from steersman import config as configuration
 from steersman import kubeconfig
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
@@ -26,7 +27,7 @@ from steersman_cli.framework.output import (
     print_warnings,
     yaml_option,
 )
-from steersman_cli.framework.session import Document, Session, label_of
+from steersman_cli.framework.session import Session, label_of
 from steersman_cli.framework.units import duration_option
 
 RBAC: Final = "rbac.authorization.k8s.io"

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 import click
 import msgspec
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
@@ -107,10 +108,10 @@ def _check_new_name(into: str, *, of_claim: bool) -> None:
         )
 
 
-def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[catalog.Document]]:
+def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[Document]]:
     """The claims of the configured cluster under its UID, if there is such a cluster and it responds."""
 
-    async def read(client: AsyncClient) -> dict[str, list[catalog.Document]]:
+    async def read(client: AsyncClient) -> dict[str, list[Document]]:
         async with asyncio.timeout(CLAIMS_TIMEOUT_S):
             uid = (await client.get("namespaces", "kube-system"))["metadata"]["uid"]
             return {uid: list(await client.list("persistentvolumeclaims", ""))}

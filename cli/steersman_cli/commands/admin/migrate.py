@@ -12,6 +12,7 @@ import click
 
 from steersman import ApiError, AsyncClient
 from steersman import config as configuration
+from steersman._document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.framework.confirmation import confirm, yes_option
@@ -22,7 +23,7 @@ from steersman_cli.framework.servers import require_servers
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_cli.migration import network, planner, reader, rehearsal, stopping, storage
-from steersman_cli.migration.inventory import Document, name, namespace, title, volumes_of
+from steersman_cli.migration.inventory import name, namespace, title, volumes_of
 from steersman_cli.migration.migrator import Migrator
 from steersman_cli.migration.plan import Level, Options, Plan
 from steersman_cli.migration.source import MigrationError, Source

@@ -15,6 +15,7 @@ import click
 import msgspec
 
 from steersman._client.rollouts import WORKLOADS, Workload
+from steersman._document import Document
 from steersman._mergepatch import create_merge_patch
 from steersman.answers import Patch
 from steersman.client import AsyncClient
@@ -29,7 +30,7 @@ from steersman_cli.commands.workloads.rollout_history import roll_back
 from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
-from steersman_cli.framework.session import Document, Session, label_of
+from steersman_cli.framework.session import Session, label_of
 from steersman_common.managers import Manager, manager_of
 from steersman_common.savedobjects import controller_of
 from steersman_common.shell import shell_command

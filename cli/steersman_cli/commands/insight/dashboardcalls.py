@@ -19,6 +19,7 @@ from typing import Any, Final, Literal
 import click
 import msgspec
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.simulation import simulate
@@ -29,7 +30,7 @@ from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.errors import message_of
 from steersman_cli.framework.onechange import CommandTransport
-from steersman_cli.framework.session import Document, Session
+from steersman_cli.framework.session import Session
 from steersman_common.shell import shell_command
 
 LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow

@@ -11,6 +11,7 @@ from typing import Any
 import click
 import msgspec
 
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
@@ -27,7 +28,6 @@ from steersman_common.changes import IGNORED, LAST_APPLIED, changes
 from steersman_common.durations import human_duration
 from steersman_common.terminal import printable
 
-Document = dict[str, Any]
 Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
 PATHS_SHOWN = 3  # changed fields in a row of `history`, without -o wide
 LINKS_SHOWN = 3  # links of the chain of causes in a row, without -o wide

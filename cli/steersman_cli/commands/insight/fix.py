@@ -8,6 +8,7 @@ from typing import Final
 
 import click
 
+from steersman._document import Document
 from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
 from steersman.clock import Clock
@@ -17,7 +18,7 @@ from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
-from steersman_cli.framework.session import Document, Session, label_of
+from steersman_cli.framework.session import Session, label_of
 from steersman_common import valuetraps
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable

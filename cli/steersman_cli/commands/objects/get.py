@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 import click
 import msgspec
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
@@ -20,7 +21,6 @@ from steersman_cli.framework.output import headers_option, print_rows, rows_of
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
 T = TypeVar("T")
-Document = dict[str, Any]
 Selection = list[tuple[Target, str]]  # each target with its namespace, or "" for all namespaces
 
 selector_option = click.option(

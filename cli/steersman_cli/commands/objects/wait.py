@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from steersman._client.waits import has_condition
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.selection import select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
@@ -15,8 +16,6 @@ from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target, label_of
 from steersman_cli.framework.units import duration_option
 from steersman_common.jsonpath import JsonPathError, relaxed, text_of
-
-Document = dict[str, Any]
 
 
 def condition_of(text: str) -> Callable[[Document], bool]:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from steersman import quantity
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
@@ -14,7 +15,6 @@ from steersman_cli.framework.session import Session, Target, targets
 
 API_VERSION, KIND = "autoscaling/v2", "HorizontalPodAutoscaler"
 DEFAULT_UNITS: Final = {"cpu": "m", "memory": "Mi"}
-Document = dict[str, Any]
 
 
 def metric_of(resource: str, text: str) -> Document:

@@ -8,7 +8,7 @@ closed, and the agent kills the command that it ran for that client. The slower 
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 import msgspec
 from aiohttp import WSMsgType, web
@@ -24,6 +24,7 @@ from control.api.rest.streams.channels import (
 from control.api.rest.streams.connections import ChannelWriter, UpgradedConnection, accept_websocket, requests_upgrade
 from control.api.rest.streams.session import SpdySession, SpdyStream
 from control.duplex import BROKEN, Duplex, refusal
+from steersman._document import Document
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1.streams_pb2 import AttachStart, ExecStart, StreamFrame
 
@@ -33,7 +34,6 @@ CREATE_S: Final = 30.0  # how long a SPDY client may take to open all its stream
 GREETING_S: Final = 0.05
 PING_S: Final = 5.0  # the interval between WebSocket pings, the same as in Kubernetes' clients
 
-Document = dict[str, Any]
 Start = ExecStart | AttachStart
 
 

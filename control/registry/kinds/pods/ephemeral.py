@@ -13,6 +13,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods import containers
 from control.registry.kinds.pods.handlers import PROBES
 from control.registry.resources import SubresourceUpdate
+from steersman._document import Document
 
 FORBIDDEN = (
     "ports",
@@ -23,8 +24,6 @@ FORBIDDEN = (
     "restartPolicy",
 )
 PATH = "spec.ephemeralContainers"
-
-Document = dict[str, Any]
 
 
 def _prepare(document: Document, old: Document, _now: str) -> Document:

@@ -15,12 +15,11 @@ from control.registry.kinds.pods.containers import PodContext
 from control.registry.kinds.pods.lifecycle import FINISHED
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
+from steersman._document import Document
 from steersman_common.podresources import from_spec, qos_class
 
 RESIZABLE = ("cpu", "memory")
 LISTS = ("containers", "initContainers")
-
-Document = dict[str, Any]
 
 
 def _prepare(document: Document, old: Document, _now: str) -> Document:

@@ -14,8 +14,8 @@ from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
+from steersman._document import Document
 
-Document = dict[str, Any]
 Part = Mapping[str, Any]
 
 NODE_LABELS: Final = {

@@ -8,10 +8,11 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
+from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman_cli.commands.admin import migrate
 from steersman_cli.migration import migrator, planner, rehearsal, stopping, workloads
-from steersman_cli.migration.inventory import Document, Inventory, title
+from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
