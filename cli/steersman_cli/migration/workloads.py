@@ -106,7 +106,7 @@ def plan_stop(plan: Plan) -> None:
         if workload["kind"] == "Job" and not stopping.is_stopped(workload):
             outcome = "starts from the beginning here" if uid(workload) in plan.objects else "does not move"
             plan.note(Level.WARNING, workload, f"has not finished. It is suspended in the source, and {outcome}")
-    obstacles = {}
+    obstacles: dict[str, str] = {}
     for claim in plan.of_kind(CLAIM):
         if "ReadWriteOncePod" in claim["spec"]["accessModes"]:
             obstacle = f"uses the claim {name(claim)}, which allows only one pod"

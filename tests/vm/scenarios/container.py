@@ -6,10 +6,9 @@ import json
 import shlex
 from pathlib import Path
 
-from tests.vm.cache import ROOT, cached, run
-
 from lab.drill.applications import BUSYBOX
 from tests.vm import mirror, reference
+from tests.vm.cache import ROOT, cached, run
 from tests.vm.guest import CLONE, Guest, wait_for
 from tests.vm.scenarios.first_hour import LAB_SIZE, NOTE
 from tests.world import names
