@@ -73,6 +73,7 @@ module Steersman
         "ansible_ssh_timeout" => 300, # seconds; an emulated builder is slow to answer itself while it runs Ansible
         # A recreated machine has a new key. The default key exchange is very slow on an emulated processor.
         "ansible_ssh_common_args" => "-o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o KexAlgorithms=curve25519-sha256",
+        "mitogen_ssh_compression" => false, # for the box of scripts/build-box; the release is already compressed
         "steersman_cluster" => self["cluster"],
         "steersman_ip_family" => self["ip_family"],
         "steersman_registry_mirrors" => @mirrors,
