@@ -175,6 +175,9 @@ def _edits(
             )
             lead_s = ((began.time if began else view.now) - edit.write.time).total_seconds()
             precedes = 0 <= lead_s < SHORTLY_S and is_plausible(edit)
+            if key.resource.kind == "Node" and not problem.is_symptom and key.name not in said:
+                # The cause is known, and concerns this node only if it lacks something that the node had.
+                is_named, precedes = any(str(change.before) in said for change in mentioned), False
             ordered = sorted(edit.differences, key=lambda change: change not in mentioned)
             ranked.append((2 * is_named + precedes, edit._replace(differences=ordered)))
     ranked.sort(key=lambda entry: (-entry[0], -entry[1].revision))

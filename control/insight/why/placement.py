@@ -119,6 +119,9 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     if (unbound := claims.of_pod(view, pod.namespace, names)) and unbound.cause:
         return replace(unbound.behind(STATE, *findings), grade=Grade.WRONG)
     cause, remedy = _explain_refusal(view, nodes, info, refused, eligible, workload)
+    tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in info.claims])
+    if tied and tied[0] != cause:
+        cause += f"; {tied[0]}"
     if (
         workload.startswith("deployment/")
         and place(node_table(view, _old_pods(view, pod)), info, PROFILE, FilterCache()).node
@@ -152,8 +155,11 @@ def _decisive_refusal(nodes: NodeTable, pod: PodInfo, refused: Sequence[RefusalC
     for rule, refusal, _ in refusals:
         if rule.name == "NodeAffinity":
             selected &= ~refusal.nodes
-    if most_frequent.of_pod or most_frequent.plugin == "VolumeBinding" or not selected.any():
+    if most_frequent.of_pod:
         return most_frequent, nodes.alive
+    if not selected.any():  # removing any other obstacle would not help
+        unmatched = [(rule, refusal, nodes.alive) for rule, refusal, _ in refusals if rule.name == "NodeAffinity"]
+        return explained(unmatched)[0], nodes.alive
     # Each entry is a filter, its refusal, and the selected nodes that were still feasible before that filter.
     narrowed = [(rule, refusal, before & selected) for rule, refusal, before in refusals]
     last, _, eligible = next(entry for entry in reversed(narrowed) if (entry[1].nodes & entry[2]).any())

@@ -100,16 +100,42 @@ def test_the_node_that_a_volume_ties_a_pod_to_is_named() -> None:
         kind: PersistentVolume
         metadata: {name: v}
         spec:
-          claimRef: {namespace: default, name: data}
+          claimRef: {namespace: default, name: data, uid: claim}
           nodeAffinity:
             required:
               nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node-1]}]}]
         ---
-        {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {volumeName: v}, status: {phase: Bound}}
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: data, uid: claim}
+        spec: {volumeName: v}
+        status: {phase: Bound}
     """)
     world.put(pod(on="", volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]))
     assert "the volume of its claim data is on node node-1, which is cordoned" in world.why("Pod", "web").cause
     assert "on node node-1" in world.why("PersistentVolumeClaim", "data").answer
+    world.put(node("node-1"))
+    world.put(pod(on="", volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}], **REQUESTS))
+    assert "it requests 4 cpu" in world.why("Pod", "web").cause
+    assert "is on node node-1" in world.why("Pod", "web").cause
+
+
+def test_a_selector_that_matches_no_node_comes_before_the_taints_of_most_nodes() -> None:
+    world = World()
+    world.put(node("node-1"))
+    for name in ("node-2", "node-3"):
+        world.put(node(name, taints=[{"key": "gpu", "effect": "NoSchedule"}]))
+    world.put(pod(on="", nodeSelector={"disk": "ssd"}))
+    assert world.why("Pod", "web").cause.startswith("no node has the label disk=ssd")
+
+
+def test_a_change_to_another_node_is_not_blamed() -> None:
+    world = World()
+    world.put(node("node-1", labels={"disk": "ssd"}, unschedulable=True))
+    world.put(node("node-2"))
+    world.put(node("node-2", unschedulable=True))
+    world.put(pod(on="", nodeSelector={"disk": "ssd"}))
+    assert world.why("Pod", "web").cause == "node node-1 is cordoned"
 
 
 @pytest.mark.parametrize(
