@@ -1,1 +1,1 @@
-"""Broken clusters with known causes, to score `steer why`. `scripts/score-why` runs them."""
+"""Scores `steer why` on generated faults, and on healthy applications. `scripts/score-why` runs it."""

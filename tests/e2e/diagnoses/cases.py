@@ -1,155 +1,200 @@
-"""The format of the cases, and their verdicts.
-
-A batch is a YAML mapping from a case's name to the fields of `Case`. A step is a `steer` command, or a mapping from
-TYPE/NAME to the object's fields. `@ns` stands for the case's namespace. A workload is written as its only container,
-which sleeps unless it is told otherwise, with these extra keys:
-
-    sh, serve          a shell script to run, or an address to serve HTTP on
-    mount              volumes by their mount path, each with an optional subPath
-    before, beside     init containers and further containers, each as a name and a shell script
-    pod, spec          more fields of the pod's spec and of the workload's spec
-    metadata           more fields of the object's metadata
-"""
+"""Generates cases: a healthy application, and one random change to it. The change is the known cause."""
 
 from __future__ import annotations
 
-import re
-from dataclasses import dataclass, field
+import copy
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
+from random import Random
 from typing import Any, Final, Literal
 
 import yaml
 
-Document = dict[str, Any]
-Step = str | dict[str, Document]
-Verdict = Literal["true cause", "undecided", "wrong cause"]
+from tests.e2e.diagnoses.shorthand import Document
 
-BATCHES: Final = sorted(Path(__file__).parent.glob("batch*.yaml"))
-IMAGE: Final = "busybox:1.36"
-KINDS: Final = {
-    "cm": "v1/ConfigMap",
-    "cronjob": "batch/v1/CronJob",
-    "deploy": "apps/v1/Deployment",
-    "ds": "apps/v1/DaemonSet",
-    "hpa": "autoscaling/v2/HorizontalPodAutoscaler",
-    "ingress": "networking.k8s.io/v1/Ingress",
-    "job": "batch/v1/Job",
-    "limits": "v1/LimitRange",
-    "netpol": "networking.k8s.io/v1/NetworkPolicy",
-    "pdb": "policy/v1/PodDisruptionBudget",
-    "pod": "v1/Pod",
-    "pv": "v1/PersistentVolume",
-    "pvc": "v1/PersistentVolumeClaim",
-    "quota": "v1/ResourceQuota",
-    "role": "rbac.authorization.k8s.io/v1/Role",
-    "sc": "storage.k8s.io/v1/StorageClass",
-    "secret": "v1/Secret",
-    "sts": "apps/v1/StatefulSet",
-    "svc": "v1/Service",
-    "webhook": "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration",
-}
+HERE: Final = Path(__file__).parent
+GUESTBOOK: Final = HERE.parents[2] / "examples" / "guestbook"
+WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
+POOL: Final = "general"  # the label `pool` of the node that cases share
+
+Steps = tuple[str | int, ...]
+
+
+@dataclass(frozen=True)
+class Change:
+    """A kind of change.
+
+    Attributes:
+        at: a path that starts with a kind, `pod` or `container`. A step is a key, an index or a list item's name.
+            `*` matches any step, `|` separates alternatives, and `+` marks a key that may be absent.
+        do: what happens to the field. `delete` and `add` act on a whole object. Deleting a Node cuts its power.
+        to: the values to choose from, for `set` and `add`.
+        of: limits the change to these objects, each as KIND/NAME. For `add`, to their applications.
+        field: a regular expression for naming the field. `@key` is the path's last step, and `@new` the new value.
+        counterpart: a regular expression for the other side of a mismatch. Blaming that is not right, but not wrong.
+        immutable: the change is possible only before the first start.
+    """
+
+    name: str
+    at: str
+    do: Literal["set", "misspell", "increase", "remove", "delete", "add"] = "set"
+    to: Sequence[Any] = ()
+    of: Sequence[str] = ()
+    field: str = "does not exist|deleted|missing|not found|there is no"
+    counterpart: str = ""
+    immutable: bool = False
+
+
+@dataclass(frozen=True)
+class Application:
+    """An application in a namespace, on the nodes of a pool."""
+
+    name: str
+    namespace: str
+    pool: str = POOL
+
+    def documents(self) -> list[Document]:
+        documents: list[Document] = json.loads(applications()[self.name].replace("@ns", self.namespace))
+        for document in documents:
+            if document["kind"] in WORKLOADS:
+                document["spec"].pop("replicas", None)
+                pod = _get(document, (*template_path(document), "spec"))
+                pod |= {"nodeSelector": {"pool": self.pool}, "terminationGracePeriodSeconds": 1}
+                pod["containers"][0].pop("lifecycle", None)
+        return [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}}, *documents]
 
 
 @dataclass(frozen=True)
 class Case:
-    """One broken cluster.
+    """One change to one object of an application.
 
     Attributes:
-        source: the public page that describes the fault.
-        cause: the true cause.
-        given, then: steps. The pods of `given` settle before `then` runs.
-        last: steps that change nodes. They run when the other cases have been scored.
-        seconds: how long the fault needs to show, from the first step.
-        ask: the arguments of `steer why`. The default is the last object that a step wrote.
-        names: regular expressions that the first sentence must all match, in any case.
-        healthy: the answer must be that nothing is wrong.
-        cleanup: steps that remove what deleting the namespace does not.
+        original, changed: the object before and after the change, or None if it does not exist then.
+        has_run: the application works first, and is changed afterwards.
+        restart: how pods are replaced after a change that only new pods notice.
+        has_decoy: a harmless edit follows the change, so that the latest write is not the cause.
     """
 
-    name: str
-    source: str
-    cause: str
-    given: list[Step] = field(default_factory=list)
-    then: list[Step] = field(default_factory=list)
-    last: list[Step] = field(default_factory=list)
-    seconds: int = 0
-    ask: str = ""
-    names: list[str] = field(default_factory=list)
-    healthy: bool = False
-    cleanup: list[Step] = field(default_factory=list)
+    change: Change
+    application: Application
+    original: Document | None
+    changed: Document | None
+    key: str = ""
+    new: Any = None
+    has_run: bool = False
+    restart: str = "delete"
+    has_decoy: bool = False
 
     @property
-    def namespace(self) -> str:
-        return f"why-{self.name}"
+    def target(self) -> tuple[str, str]:
+        document = self.original or self.changed
+        assert document is not None
+        return document["kind"], document["metadata"]["name"]
 
-    @property
-    def question(self) -> list[str]:
-        written = [name for step in (*self.given, *self.then, *self.last) if isinstance(step, dict) for name in step]
-        return (self.ask or written[-1]).split()
+    def broken_documents(self) -> list[Document]:
+        namespace, *documents = (
+            self.changed if document == self.original else document for document in self.application.documents()
+        )
+        return list(filter(None, [namespace, None if self.original else self.changed, *documents]))
 
-    def verdict(self, answer: Document) -> Verdict:
-        """Judge an answer by its first sentence, without the remedy. "Nothing is wrong" counts as a wrong cause."""
-        if answer["state"] == "unknown" or answer.get("undecided"):
-            return "undecided"
-        if self.healthy or answer["state"] == "fine":
-            return "true cause" if self.healthy and answer["state"] == "fine" else "wrong cause"
-        sentence = answer["answer"].removesuffix(".").removesuffix(answer.get("remedy", ""))
-        sentence = sentence.replace(self.namespace, "")  # the case's name would give the cause away
-        if all(re.search(pattern, sentence, re.IGNORECASE) for pattern in self.names):
-            return "true cause"
-        return "undecided" if answer["state"] == "waiting" else "wrong cause"
+    def __str__(self) -> str:
+        when = "after running" if self.has_run else "before the first start"
+        edit = f"{self.change.do} {self.key} {'' if self.new is None else json.dumps(self.new)}".strip()
+        return f"{self.change.name}, {when}: {' '.join(self.target)}: {edit}"
 
 
-def load(batch: Path) -> list[Case]:
-    cases = []
-    for name, fields in yaml.safe_load(batch.read_text()).items():
-        cases.append(Case(name, **yaml.safe_load(yaml.safe_dump(fields).replace("@ns", f"why-{name}"))))
-    return cases
+@cache
+def applications() -> dict[str, str]:
+    """Return each application's objects as JSON."""
+    by_name = yaml.safe_load((HERE / "applications.yaml").read_text())
+    files = sorted(GUESTBOOK.glob("*.yaml"))
+    by_name["guestbook"] = [document for file in files for document in yaml.safe_load_all(file.read_text())]
+    return {name: json.dumps(documents) for name, documents in by_name.items()}
 
 
-def manifest(reference: str, fields: Document) -> Document:
-    """Expand the short form of an object."""
-    short, name = reference.split("/")
-    api_version, _, kind = KINDS[short].rpartition("/")
-    fields = dict(fields)
-    metadata = {"name": name, **fields.pop("metadata", {})}
-    if short == "pvc":
-        fields = {"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}, **fields}}
-    elif short in ("pod", "deploy", "sts", "ds", "job", "cronjob"):
-        metadata["labels"] = {"app": name}
-        fields = {"spec": _workload_spec(short, metadata["labels"], fields)}
-    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+def load_changes(file: Path) -> list[Change]:
+    return [Change(name, **fields) for name, fields in yaml.safe_load(file.read_text()).items()]
 
 
-def _workload_spec(short: str, labels: Document, fields: Document) -> Document:
-    spec = fields.pop("spec", {})
-    pod = _pod_spec(fields)
-    template = {"metadata": {"labels": labels}, "spec": pod}
-    if short == "pod":
-        return pod
-    if short not in ("job", "cronjob"):
-        return {"selector": {"matchLabels": labels}, "template": template, **spec}
-    pod["restartPolicy"] = "Never"
-    if short == "job":
-        return {"template": template, **spec}
-    return {"schedule": "* * * * *", "jobTemplate": {"spec": {"template": template}}, **spec}
+def template_path(workload: Document) -> tuple[str, ...]:
+    return ("spec", "jobTemplate", "spec", "template") if workload["kind"] == "CronJob" else ("spec", "template")
 
 
-def _pod_spec(fields: Document) -> Document:
-    pod = {"terminationGracePeriodSeconds": 1, **fields.pop("pod", {})}
-    script = fields.pop("sh", "exec sleep 9999")
-    if address := fields.pop("serve", ""):
-        script = f"echo ok > /tmp/index.html; exec httpd -f -p {address} -h /tmp"
-    for number, (path, source) in enumerate(fields.pop("mount", {}).items()):
-        volume, mount = {"name": f"volume-{number}", **source}, {"name": f"volume-{number}", "mountPath": path}
-        if "subPath" in volume:
-            mount["subPath"] = volume.pop("subPath")
-        pod.setdefault("volumes", []).append(volume)
-        fields.setdefault("volumeMounts", []).append(mount)
-    pod["initContainers"] = [_container(*entry) for entry in fields.pop("before", {}).items()]
-    others = [_container(*entry) for entry in fields.pop("beside", {}).items()]
-    return {**pod, "containers": [_container("main", script) | fields, *others]}
+def generate(change: Change, seed: int, namespace: str, *, has_run: bool, node: str = "") -> Case:
+    """Choose an application, a place in it and a value. A change to a node needs a `node` that no other case uses."""
+    random = Random(f"{seed} {change.name} {has_run}")
+    pool = node.replace("node", "reserved") or POOL
+    candidates = [
+        case for name in applications() for case in _cases(change, Application(name, namespace, pool), node, random)
+    ]
+    assert candidates, f"{change.name} applies to no application"
+    restart, has_decoy = random.choice(("delete", "rollout")), has_run and random.random() < 0.5
+    return replace(random.choice(candidates), has_run=has_run, restart=restart, has_decoy=has_decoy)
 
 
-def _container(name: str, script: str) -> Document:
-    return {"name": name, "image": IMAGE, "command": ["sh", "-c", script]}
+def healthy_node(name: str, pool: str | None) -> Document:
+    """Return a merge patch that puts a node into a pool, and reverts every change to it."""
+    metadata = {"name": name, "labels": {"pool": pool}}
+    return {"kind": "Node", "metadata": metadata, "spec": {"taints": None, "unschedulable": None}}
+
+
+def _cases(change: Change, application: Application, node: str, random: Random) -> Iterator[Case]:
+    start, *pattern = change.at.split("/")
+    for document in [healthy_node(node, application.pool)] if node else application.documents():
+        if change.of and f"{document['kind']}/{document['metadata']['name']}" not in change.of:
+            continue
+        if change.do == "add":
+            version = "networking.k8s.io/v1" if start.startswith("Network") else "v1"
+            added = {"apiVersion": version, "kind": start, "metadata": {"name": "team-rules"}}
+            yield Case(change, application, None, added | {"spec": random.choice(change.to)})
+        elif start in ("pod", "container") and document["kind"] in WORKLOADS:
+            prefix = (*template_path(document), "spec", *(("containers", "*") if start == "container" else ()))
+            for path in _paths(document, [*prefix, *pattern]):
+                yield _edited(change, application, document, path, random)
+        elif document["kind"] in start.split("|"):
+            for path in _paths(document, pattern):
+                yield _edited(change, application, document, path, random)
+
+
+def _paths(value: Any, pattern: Sequence[str]) -> Iterator[Steps]:
+    if not pattern:
+        yield ()
+        return
+    step, *rest = pattern
+    if step.startswith("+"):
+        yield from ((step[1:], *path) for path in _paths(value.get(step[1:], {}), rest))
+        return
+    for key, child in enumerate(value) if isinstance(value, list) else value.items():
+        if {"*", _name(key, child)} & set(step.split("|")):
+            yield from ((key, *path) for path in _paths(child, rest))
+
+
+def _name(key: str | int, value: Any) -> str:
+    return str(value.get("name", key) if isinstance(key, int) and isinstance(value, dict) else key)
+
+
+def _get(value: Any, path: Steps) -> Any:
+    """Follow a path, and create the mappings that are absent."""
+    for step in path:
+        value = value[step] if isinstance(step, int) else value.setdefault(step, {})
+    return value
+
+
+def _edited(change: Change, application: Application, original: Document, path: Steps, random: Random) -> Case:
+    if change.do == "delete":
+        return Case(change, application, original, None)
+    changed = copy.deepcopy(original)
+    parent, old, new = _get(changed, path[:-1]), _get(changed, path), None
+    if change.do == "remove":
+        del parent[path[-1]]
+    elif change.do == "misspell":
+        index = random.choice([index for index in range(len(old) - 4, len(old) - 1) if old[index].isalpha()])
+        new = parent[path[-1]] = old[:index] + random.choice((old[index] * 2, "q")) + old[index + 1 :]
+    elif change.do == "increase":
+        new = parent[path[-1]] = type(old)(int(old) + random.randint(1, 9))
+    else:
+        new = parent[path[-1]] = random.choice(change.to)
+    return Case(change, application, original, changed, _name(path[-1], old), new)
