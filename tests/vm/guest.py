@@ -144,6 +144,8 @@ class Guest:
         self.world.run(
             *("qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot", "-daemonize"),
             *("-accel", "tcg", "-cpu", "Nehalem"),  # x86-64-v2: what NumPy needs, and quick to emulate
+            # A busy guest's clock counts instructions, 4 ns each. Its timeouts then do not depend on this machine's load.
+            *("-icount", "shift=2"),
             *("-smp", "1"),  # emulating two CPUs costs more than it gains on a busy machine
             *("-m", str(MEMORY_MIB), "-pidfile", self._pid_file, "-serial", f"file:{self.console}"),
             *("-vga", "std", "-device", "virtio-rng-pci", "-monitor", f"unix:{self._monitor},server,nowait"),

@@ -19,6 +19,12 @@ dpkg-deb --build -Znone /containerd.io /tmp/containerd.io.deb; rm -r /containerd
 dpkg --install /tmp/containerd.io.deb
 systemctl unmask containerd; systemctl enable containerd
 """
+# Most of Debian's AppArmor profiles are for programs that the guest lacks. Compiling them would double the time to boot.
+PREPARE = """
+find /etc/apparmor.d -maxdepth 1 -type f | grep -vE '(busybox|crun|runc|slirp4netns|tcpdump|userns)$' | xargs rm
+as_user scripts/setup --base
+as_user .venv/bin/python -m compileall -qq control installer net node
+"""
 MACHINE = Machine(
     "trixie",
     packages=("docker.io", "docker-cli", "needrestart", "python3-venv", "ufw"),
@@ -33,5 +39,5 @@ MACHINE = Machine(
         *("busybox-static", "catatonit", "conntrack", "containerd", "crun", "iproute2", "isal", "nftables", "pigz"),
         *("restic", "runc", "slirp4netns"),
     ),
-    prepare="as_user scripts/setup --base",
+    prepare=PREPARE,
 )

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from dataclasses import replace
 
 from tests.e2e.raised import GUEST
 from tests.patience import GAUGE
 from tests.vm import reference
 from tests.vm.guest import ADDRESS, Guest
 
-MACHINE = reference.MACHINE
+# The installer's slowest step, which it then finds done.
+COPY_RELEASE = """
+.venv/bin/python -Ic 'import steersman_servers; from installer import host, release; release.install_running(host.Host())'
+"""
+MACHINE = replace(reference.MACHINE, prepare=reference.PREPARE + COPY_RELEASE)
 SPARE_MAC = "52:54:00:00:00:02"
 # These need a lab, or several nodes.
 LEFT_OUT = ("cannot_be_pulled", "fits_nowhere", "orphaned_volume", "a_member_has_no_privileges")
