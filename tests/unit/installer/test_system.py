@@ -81,3 +81,10 @@ def test_needrestart_spares_the_pods_and_keeps_the_hosts_own_exemptions(tmp_path
     units = ("own.service", "steersman-pods.service", "steersman-node.service")
     settings = (tmp_path / "needrestart/conf.d/steersman.conf").read_text()
     assert subprocess.check_output(["perl", "-e", script, *units], input=settings, text=True).split() == [*units[:2]]
+
+
+def test_a_runtime_that_came_with_docker_is_protected_from_autoremove(monkeypatch):
+    commands = []
+    monkeypatch.setattr(system, "run", lambda *words, **_: commands.append(words) or "containerd\ndocker-cli\nrunc\n")
+    system._keep_packages(Host(), runs_pods=True)
+    assert commands[-1] == ("apt-mark", "manual", "containerd", "runc")
