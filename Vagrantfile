@@ -16,7 +16,8 @@ SETTINGS = {
   "control_cpus" => 1,
   "node_cpus" => 2,
   "box" => "",                   # empty: the box of scripts/build-box if it exists, or else one made from Debian's cloud image
-  "image_directory" => "",       # has that image and its SHA512SUMS; empty: cloud.debian.org
+  # Has that image and its SHA512SUMS. This default is for Debian 12 clusters: new ones use Debian 13's directory beside it.
+  "image_directory" => "https://cloud.debian.org/images/cloud/bookworm/latest",
   "cluster" => "vagrant",        # the name of its directory in ~/.steersman/clusters
   "accelerator" => "",           # libvirt only: kvm or qemu (emulation); empty: kvm if the workstation has it
   "playbook" => "ansible/site.yml", # empty: machines without a cluster
@@ -45,7 +46,8 @@ end
 ENV["VAGRANT_NO_PARALLEL"] = "yes" # the last machine's provisioner needs all the others
 
 Vagrant.configure("2") do |config|
-  cloud_box = Steersman::CloudBox.new(lab["image_directory"], workstation.architecture, lab.debian_releases)
+  image_directory, releases = lab.image_source
+  cloud_box = Steersman::CloudBox.new(image_directory, workstation.architecture, releases)
   config.vm.box = lab["box"].empty? ? cloud_box.name : lab["box"]
   config.vm.box_check_update = false
   config.vm.synced_folder ".", "/vagrant", disabled: true

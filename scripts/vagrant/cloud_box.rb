@@ -7,7 +7,6 @@ require "json"
 require "tmpdir"
 require "vagrant/util/downloader"
 require_relative "error"
-require_relative "lab"
 require_relative "seed"
 
 module Steersman
@@ -27,12 +26,11 @@ module Steersman
       },
     }.freeze
 
-    # The box has the first of the Debian `releases` that the directory offers. An empty URL means Debian's own directory.
+    # The box has the first of the Debian `releases` that the directory offers.
     def initialize(directory_url, architecture, releases)
-      official = "https://cloud.debian.org/images/cloud/#{DEBIAN.fetch(releases.first)}/latest"
-      @directory_url = directory_url.empty? ? official : directory_url.chomp("/")
+      @directory_url = directory_url.chomp("/")
       @architecture = architecture
-      @releases = directory_url.empty? ? releases.take(1) : releases
+      @releases = releases
     end
 
     # Vagrant never looks up a name without a slash in a registry.

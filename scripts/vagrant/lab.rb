@@ -29,6 +29,7 @@ module Steersman
       @settings = defaults.to_h do |name, default|
         [name, convert(name, ENV.fetch("STEERSMAN_#{name.upcase}", given.fetch(name, default)), default)]
       end
+      @has_own_images = given.key?("image_directory") || ENV.key?("STEERSMAN_IMAGE_DIRECTORY")
       validate
       @network = parse_network
       @mirrors = parse_mirrors
@@ -57,6 +58,14 @@ module Steersman
       boxes = Dir.glob("machines/*/*/box_meta", base: data_directory).map { |file| File.read(File.join(data_directory, file)) }
       in_use = DEBIAN.keys.select { |release| boxes.any?(%r{"steersman[-/]debian#{release}\b}) }
       in_use.empty? ? DEBIAN.keys : in_use
+    end
+
+    # The directory of the cloud image, and the releases to look for in it.
+    def image_source
+      return [self["image_directory"], debian_releases] if @has_own_images
+
+      release = debian_releases.first
+      [self["image_directory"].sub(DEBIAN.fetch(12), DEBIAN.fetch(release)), [release]]
     end
 
     def inventory(user)
@@ -134,7 +143,7 @@ module Steersman
       unless self["cluster"].match?(/\A[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?\z/)
         invalid("cluster must be a name of lower-case letters, digits and dashes, not #{self["cluster"].inspect}")
       end
-      unless self["image_directory"].empty? || self["image_directory"].match?(%r{\A(https?|file)://.})
+      unless self["image_directory"].match?(%r{\A(https?|file)://.})
         invalid("image_directory must be an https, http or file URL, not #{self["image_directory"].inspect}")
       end
       %w[control node].each do |role|

@@ -35,7 +35,7 @@ lab.yaml cluster: vagrant
 lab.yaml control: 3
 lab.yaml control_cpus: 1
 lab.yaml control_memory: 1024
-lab.yaml image_directory: ''
+lab.yaml image_directory: 'https://cloud.debian.org/images/cloud/bookworm/latest'
 lab.yaml ip_family: ipv4
 lab.yaml monitoring: false
 lab.yaml network: 192.168.56.0/24

@@ -189,6 +189,8 @@ def test_a_new_machine_gets_its_clusters_debian_release(tmp_path: Path, existing
         record_machine(tmp_path, existing)
     code = f'Vagrant::Environment.new(cwd: "{ROOT}").vagrantfile.config.vm.box'
     assert ruby(tmp_path, code).startswith(f"steersman-debian{release}-")
+    url, releases = ruby(tmp_path, f'{code}; Steersman::Lab.new(SETTINGS, ENV["STEERSMAN_LAB"]).image_source')
+    assert (url.split("/")[-2], releases) == ("trixie" if release == 13 else "bookworm", [release])
 
 
 @pytest.mark.parametrize(("existing", "expected"), [(None, "debian13"), ("steersman/debian12", "debian12")])
