@@ -36,7 +36,7 @@ from steersman_common.images.reference import parse
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site
 from tests.provisioning.upgrade_load import Applications
 
-RELEASES = {"0.2.0": "819019e", "0.3.0": "9639cb6", "0.4.0": "2e121bd1"}  # the commit of each version
+RELEASES = {"0.2.0": "819019e", "0.3.0": "9639cb6"}  # the commit of each version
 ARCHIVE = RELEASE.relative_to(ROOT)
 STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
 CONFIGURATION = "tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"
