@@ -274,15 +274,17 @@ def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
     assert pruning.prune(restic, 2, NOW, dry_run=True) == [ahead]
 
 
-def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: Restic) -> None:
+@pytest.mark.parametrize("first_volume", ["pvc", "before-the-claim-was-recreated"])
+def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: Restic, first_volume: str) -> None:
     claim = {"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": "pvc"}}
     for number in (1, 2, 3):
         manifest = manifest_of(number)
         manifest.cluster_uid = "first"
         if number < 3:
-            with catalog.writing(restic, manifest, "pvc.tar", PROGRESS) as writer:
+            volume = first_volume if number == 1 else "pvc"
+            with catalog.writing(restic, manifest, f"{volume}.tar", PROGRESS, "claim=shop/data") as writer:
                 writer.write(random.Random(number).randbytes(number * 100_000))
-            manifest.volumes = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)]
+            manifest.volumes = [catalog.SavedVolume(volume, "shop/data", "node-1", writer.part)]
         catalog.finish(restic, manifest, FILES, PROGRESS)
     with largest_pack(restic).open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
