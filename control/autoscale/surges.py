@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.autoscale.proposals import Measurement
-from control.autoscale.replicas import UnusableMetricError, request_of
+from control.autoscale.replicas import UnusableMetricError, group, request_of
 from steersman import quantity
 from steersman.clock import Clock
 from steersman.types.autoscaling import MetricTarget
@@ -94,5 +94,6 @@ class Surges:
             is_warm = pod.ready and pod.ready_changed and pod.ready_changed + WARM_UP <= self._clock.now()
             if is_warm and sample and self._clock.monotonic() < expires_at:
                 samples[pod.name] = replace(sample, value=rate)
-        rise = sum(sample.value - measured.samples[name].value for name, sample in samples.items())
+        counted = group(measured.pods, measured.samples, self._clock.now(), cpu=True).ready
+        rise = sum(samples[name].value - measured.samples[name].value for name in counted)
         return replace(measured, samples=samples) if rise > 0 else measured

@@ -1,0 +1,23 @@
+"""Which surges replace an autoscaler's averages."""
+
+import datetime as dt
+
+from control.autoscale.proposals import Measurement
+from control.autoscale.replicas import PodMetricsInfo, Sample
+from control.autoscale.surges import Surges
+from steersman.clock import ManualClock
+from steersman.v1 import node_pb2
+
+
+def test_a_terminating_pods_surge_does_not_make_the_others_look_idle():
+    clock = ManualClock()
+    start = clock.now() - dt.timedelta(hours=1)
+    pods = tuple(
+        PodMetricsInfo(name, deleting=name == "old", ready_changed=start, started=start, uid=name, node="node")
+        for name in ("old", "new")
+    )
+    measured = Measurement({pod.name: Sample(50, clock.now()) for pod in pods}, pods=pods)
+    surges = Surges(clock)
+    surges.watch(("default", "web"), {"old/": 75})
+    surges.report("node", node_pb2.CpuRates(millicores={"old/": 900}))
+    assert surges.applied(measured, "") == measured
