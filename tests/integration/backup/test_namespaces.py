@@ -226,8 +226,11 @@ def test_kubectl_apply_changes_nothing_and_repeats_no_job(cluster: Cluster) -> N
 def test_a_rollout_can_be_undone(cluster: Cluster, workload: str) -> None:
     get_image = f"kubectl get -n shop {workload} -o jsonpath={{.spec.template.spec.containers[0].image}}"
     assert cluster.program(get_image).endswith(":2")
-    cluster.program(f"kubectl rollout undo -n shop {workload}")
-    assert cluster.program(get_image).endswith(":1")
+    try:
+        cluster.program(f"kubectl rollout undo -n shop {workload}")
+        assert cluster.program(get_image).endswith(":1")
+    finally:
+        cluster.program("kubectl apply -n shop -f -", APPLICATION.replace("VERSION", "2"))
 
 
 def test_server_side_apply_changes_and_removes_its_fields(cluster: Cluster) -> None:
