@@ -5,10 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.vm.cache import cached, run
-
 from lab.images import BuiltImage, File, build, busybox_files
 from tests.vm import mirror
+from tests.vm.cache import cached, run
 
 PROGRAMS = "/usr/lib/postgresql/15/bin"
 INITIALIZE = f"""
