@@ -120,7 +120,7 @@ def _check_before_deleting(restic: Restic, successors: Sequence[tuple[catalog.Ba
         restic.run("check")  # reads no data
         for backup, files in successors:
             # `files` names claims too, because a recreated claim has another archive.
-            of_claims = {volume.name + ".tar" for volume in backup.manifest.volumes if volume.claim in files}
+            of_claims = {f"{each.name}.tar" for each in backup.manifest.volumes if each.claim and each.claim in files}
             for part in backup.manifest.parts:
                 if part.file in files or part.file in of_claims:
                     deque(backup.read(part), maxlen=0)
