@@ -129,17 +129,18 @@ def why(team: Team, *question: str) -> str:
 
 
 def test_why_follows_a_url_only_for_its_owner(owner: Team, other: Team) -> None:
-    owner.apply(ingress("shop", f"shop.{host_of(owner)}"))
     url = f"http://shop.{host_of(owner)}/"
+    namespaces = other.namespace, owner.namespace
+    before = {namespace: json.loads(why(other, "-n", namespace, url))["answer"] for namespace in namespaces}
+    owner.apply(ingress("shop", f"shop.{host_of(owner)}"))
     eventually(
         lambda: "routed by Ingress shop to Service web, and returns 200" in why(owner, url), "the URL is followed"
     )
     assert "has nothing at /missing" in why(owner, f"{url}missing")
-    unknown = f"http://nobody.{host_of(owner)}/"
-    for namespace in (other.namespace, owner.namespace):
-        answer, about_nothing = (json.loads(why(other, "-n", namespace, asked)) for asked in (url, unknown))
+    for namespace in namespaces:
+        answer = json.loads(why(other, "-n", namespace, url))
         assert "has no route that you may read" in answer["answer"]
-        assert answer["answer"] == about_nothing["answer"].replace("nobody.", "shop.")
+        assert answer["answer"] == before[namespace]
         assert not answer.get("findings")
 
 
