@@ -14,6 +14,7 @@ from net.kernel.ruleset import NO_RULES, Rules, RuleTable, nft_commands
 from net.plan import POD_ROLE, mac_of, pod_link
 from net.view import PolicyView
 from steersman_common.ipfamilies import family_of
+from steersman_common.newdefaults import is_on
 from steersman_common.podsources import ALLOWED_SOURCES, CHECKED, allowed_sources
 
 
@@ -28,7 +29,7 @@ class SourceCheck:
     @property
     def is_enabled(self) -> bool:
         system = self._view.namespaces.get("kube-system")
-        return system is not None and system.metadata.annotations.get(CHECKED) == "true"
+        return is_on(system, CHECKED)
 
     def follow(self, view: PolicyView) -> None:
         """Use a view's pods and namespaces from now on, unless a newer view is known."""

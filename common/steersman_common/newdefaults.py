@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from steersman_common import foreign, nodebalancer, podsources, surges, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
+
+if TYPE_CHECKING:
+    from steersman.types import Namespace
 
 DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
 FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
@@ -92,6 +95,11 @@ class Risk:
     default: str
     message: str
     fix: str
+
+
+def is_on(system: Namespace | None, annotation: str) -> bool:
+    """Whether the namespace kube-system is known, and has this switch set to "true"."""
+    return system is not None and system.metadata.annotations.get(annotation) == "true"
 
 
 def adoptable(settings: Mapping[str, str]) -> list[str]:

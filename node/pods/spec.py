@@ -23,7 +23,7 @@ from steersman.types.core import (
     SELinuxOptions,
 )
 from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, options_of
-from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES
+from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES, is_on
 
 
 def key_of(pod: Pod, container: str, attempt: int) -> rt.ContainerKey:
@@ -52,7 +52,7 @@ def options_for(pod: Pod, container: Container) -> ContainerOptions:
 def _has_default(host: PodHost, annotation: str) -> bool:
     """Whether the cluster has one of the defaults that only new clusters get."""
     system = host.assignments.objects["Namespace"].get("kube-system")
-    return system is not None and system.metadata.annotations.get(annotation) == "true"
+    return is_on(system, annotation)
 
 
 def container_spec(

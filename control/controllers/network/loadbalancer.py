@@ -42,6 +42,7 @@ from steersman_common import nodebalancer
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.foreign.values import sharing_key
 from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, families_of
+from steersman_common.newdefaults import is_on
 
 NAME: Final = "service-lb-controller"
 CLASS: Final = "steersman.io/load-balancer"  # the spec.loadBalancerClass that selects this controller
@@ -166,7 +167,7 @@ def is_managed(service: Service) -> bool:
 def is_on_nodes(namespaces: Cache[Namespace]) -> bool:
     """Whether the cluster's administrator allows Services to be served at the nodes' own addresses."""
     system = namespaces.get("", "kube-system")
-    return system is not None and system.metadata.annotations.get(nodebalancer.ENABLED) == "true"
+    return is_on(system, nodebalancer.ENABLED)
 
 
 def addresses(service: Service) -> tuple[str, ...]:

@@ -44,6 +44,7 @@ from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
 from steersman_common import surges
+from steersman_common.newdefaults import is_on
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
@@ -306,7 +307,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         """Set an autoscaler's CPU thresholds, and put the current surges into its measurements."""
         autoscaler, measured, thresholds = view.autoscaler, list(view.measured), dict[str, int]()
         system = self._namespaces.get("", "kube-system")
-        if system and system.metadata.annotations.get(surges.ENABLED) == "true":
+        if is_on(system, surges.ENABLED):
             for index in surges.watched_metrics(autoscaler):
                 source, tolerance = source_of(autoscaler.spec.metrics[index]), tolerances_of(autoscaler).up
                 thresholds.update(thresholds_of(measured[index], source.target, source.container, tolerance))

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.insight.why import configuration, connections, errors, graph, permissions, pods, services, spelling
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, wrong
 from control.insight.why.fixes import Fix, fix_spec, in_namespace
 from control.insight.why.listeners import selects, target_port
 from control.insight.why.view import View
@@ -95,7 +95,7 @@ def failed_lookups(view: View, pod: Pod, load: PodLoad) -> Explanation | None:
         return None
     if not view.nodes.may_exec(pod):
         remedy = "to see the names, ask as a user who may create pods/exec"
-        return replace(wrong(state, f"DNS lookups of pod {pod.name} keep failing", remedy), grade=Grade.NOTE)
+        return note(state, f"DNS lookups of pod {pod.name} keep failing", remedy)
     fault = _unresolved(view, pod, hosts[0]) or wrong("", "", "fix the host name, or check the node's DNS servers")
     cause = f"lookups of {listed(hosts)} keep failing{fault.cause and ': '}{fault.cause}"
     return replace(fault, grade=Grade.NOTE, state=state, cause=cause, error=f"'{hosts[0]}'")

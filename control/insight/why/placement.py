@@ -122,10 +122,8 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in info.claims])
     if tied and tied[0] != cause:
         cause += f"; {tied[0]}"
-    if (
-        workload.startswith("deployment/")
-        and place(node_table(view, _old_pods(view, pod)), info, PROFILE, FilterCache()).node
-    ):
+    old_pods = _old_pods(view, pod) if workload.startswith("deployment/") else set()
+    if old_pods and place(node_table(view, old_pods), info, PROFILE, FilterCache()).node:
         cause += ". It would fit without the Deployment's old pods, which wait for it"
         remedy = Fix("raise strategy.rollingUpdate.maxUnavailable, so that an old pod stops first", workload)
     paths = (

@@ -74,14 +74,8 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         for pod in _pods(view, workload)
         if (owner := pod.metadata.controller) is not None and owner.uid in owner_uids
     ]
-    refused = next(
-        iter(
-            by_severity(
-                filter(None, (refusal(view, pod_owner, state) for pod_owner in owners if pod_owner.spec.replicas))
-            )
-        ),
-        None,
-    )
+    rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))
+    refused = rejections[0] if rejections else None
     if refused is not None and ready < desired:
         yield refused
     elif refused is not None and refused.grade is Grade.WRONG:

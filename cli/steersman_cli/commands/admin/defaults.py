@@ -82,14 +82,14 @@ async def _forecast_image_quota(_client: AsyncClient) -> list[str]:
     return [f"No image is deleted. A namespace above the quota cannot push until you raise its annotation {QUOTA}."]
 
 
+def _adds_capability(context: SecurityContext, name: str) -> bool:
+    return bool(context.capabilities and {name, f"CAP_{name}", "ALL"} & {*context.capabilities.add})
+
+
 def _can_route(pod: Pod) -> bool:
     """Whether a pod can configure its own network, as VPN servers and gateways do."""
     contexts = filter(None, (each.security_context for each in (*pod.spec.init_containers, *pod.spec.containers)))
-    return any(
-        context.privileged
-        or (context.capabilities and {"NET_ADMIN", "CAP_NET_ADMIN", "ALL"} & {*context.capabilities.add})
-        for context in contexts
-    )
+    return any(context.privileged or _adds_capability(context, "NET_ADMIN") for context in contexts)
 
 
 async def _forecast_sources(client: AsyncClient) -> list[str]:
@@ -110,8 +110,7 @@ def _loses_to_apparmor(pod: Pod) -> bool:
         each.security_context or SecurityContext() for each in (*pod.spec.init_containers, *pod.spec.containers)
     )
     return any(
-        pod.spec.host_pid
-        or (context.capabilities and {"SYS_ADMIN", "CAP_SYS_ADMIN", "ALL"} & {*context.capabilities.add})
+        pod.spec.host_pid or _adds_capability(context, "SYS_ADMIN")
         for context in contexts
         if not (context.privileged or context.app_armor_profile)
     )
