@@ -12,7 +12,7 @@ from statistics import median
 
 from bench.harness import CLOCK, Figure
 from control.api.authorization import Access, ClusterAuthorizer, default_roles
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from control.registry import REGISTRY, Document, encode
 from control.store.interface import Put, Txn
 from control.store.local import LocalStore

@@ -8,11 +8,11 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from bench.harness import CLOCK
-from control import identity
 from control.api.context import ApiContext, ClusterNetwork
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
+from control.ca import identity
 from control.controllers.manager import ControllerManager
 from control.controllers.nodes import nodelifecycle
 from control.store.local import LocalStore

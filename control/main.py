@@ -15,9 +15,9 @@ from typing import Any
 
 import click
 
-from control import networkflags, sizing
 from control.ca.certificates import CertificateError
-from control.config import (
+from control.config import networkflags, sizing
+from control.config.member import (
     EMBEDDED,
     ConfigError,
     MemberConfig,
@@ -28,11 +28,11 @@ from control.config import (
     parse_resources,
     parse_seconds,
 )
+from control.config.profile import DEFAULT, PROFILES
 from control.ingress.acme import settings as acme_settings
 from control.member import offline
 from control.member.clock import CREDENTIALS_JUMP_AFTER_S, SteadyClock
 from control.member.pki import pki
-from control.profile import DEFAULT, PROFILES
 from control.store.encryption import DEFAULT_RESOURCES
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION

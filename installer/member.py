@@ -16,7 +16,7 @@ from typing import Final
 from control.ca import files
 from control.ca.certificates import server_names
 from control.ca.files import PkiFolder
-from control.config import EMBEDDED
+from control.config.member import EMBEDDED
 from control.member import record
 from control.member.certificate import ensure_valid
 from control.member.joining import has_log

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import click
 
-from control.config import ConfigError
+from control.config.member import ConfigError
 from installer import hostfacts, interpreter, packing, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, run

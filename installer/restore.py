@@ -18,13 +18,13 @@ from typing import Any, Final
 
 import msgspec
 
-from control import podranges
 from control.ca import encryption_keys, files
 from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.files import PkiFolder
 from control.ca.rotation import cluster_identity
 from control.member.bootstrap import SERVICE_RANGE
 from control.member.joining import has_log
+from control.ranges import podranges
 from control.store import recovery
 from control.store.mvcc import Mvcc
 from installer import member, peers, services, setup, system, units

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from control import networkflags
 from control.ca.files import PkiFolder
+from control.config import networkflags
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from steersman_common.ipfamilies import Family, family_of

@@ -15,7 +15,7 @@ import msgspec
 
 from control.ca import files
 from control.ca.certificates import CertificateError, server_names
-from control.config import ConfigError
+from control.config.member import ConfigError
 from control.member.joining import has_log
 from installer import agent, member, preflight, release, rollback, services, system, units
 from installer.flags import Flags

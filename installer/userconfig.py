@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from control.ca.files import PkiFolder
-from control.identity import MASTERS
+from control.ca.identity import MASTERS
 from installer import member
 from installer.flags import Flags
 from installer.host import Host

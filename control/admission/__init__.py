@@ -52,7 +52,7 @@ from control.admission.chain import (
     View,
     run,
 )
-from control.identity import NODE_PREFIX
+from control.ca.identity import NODE_PREFIX
 from control.registry import Resource
 
 # The steps of each group run in the order listed.

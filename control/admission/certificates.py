@@ -12,7 +12,7 @@ import binascii
 from typing import Final
 
 from control.admission.chain import CREATE, Request, View
-from control.identity import MASTERS, MEMBER_PREFIX, MEMBERS
+from control.ca.identity import MASTERS, MEMBER_PREFIX, MEMBERS
 from steersman.errors import ApiError
 
 GROUP: Final = "certificates.k8s.io"

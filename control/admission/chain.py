@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from control.admission.podsecuritystandards.policy import PodSecurityConfig
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Document, Resource
 from steersman.errors import ApiError, forbidden
 

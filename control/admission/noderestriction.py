@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
-from control.identity import NODE_PREFIX
+from control.ca.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
 from steersman_common.nodelabels import may_label, may_unlabel
 from steersman_common.references import pod_references

@@ -11,7 +11,7 @@ from control import admission
 from control.admission import View, noderestriction
 from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, require, signers
 from control.api.leadership import Leadership
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY, Context, Document, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
@@ -19,7 +19,7 @@ from control.registry.kinds.trashedvolumes import TRASHED_VOLUMES
 from control.store.barrier import Barrier
 from control.store.index import Index
 from control.store.interface import Cause, KeyValue, Store
-from control.timeslice import TimeSlice
+from control.watchdog.timeslice import TimeSlice
 from steersman.clock import Clock, Entropy
 from steersman.v1 import objects_pb2 as pb
 

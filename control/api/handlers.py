@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from control import features, registry
+from control import registry
+from control.api import features
 from control.api.audit.batches import audited_batch
 from control.api.cluster.component_status import ComponentStatuses
 from control.api.context import ApiContext, mode_of
@@ -31,11 +32,11 @@ from control.api.writes.eviction import Eviction
 from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, posted_to, revision_of
 from control.api.writes.patches import Patch, ServerSideApply
 from control.api.writes.plans import Apply, Create, Update
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Registry, Resource
 from control.registry.kinds.core import BINDINGS
 from control.registry.kinds.events import COMPONENT_STATUSES
-from control.timeslice import TimeSlice
+from control.watchdog.timeslice import TimeSlice
 from steersman.errors import ApiError, bad_request
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 from google.protobuf.message import Message
 
 from control.api.handlers import Handlers
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S, Duplex
 

@@ -24,7 +24,7 @@ from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.reads.history import HistoryReader
 from control.api.simulations import Settings
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.encryption import is_encrypted
 from control.store.history import History
 from steersman.clock import rfc3339

@@ -16,7 +16,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
 from steersman.errors import ApiError, bad_request
 

@@ -13,7 +13,7 @@ from control.api.context import ApiContext
 from control.api.errors import no_leader
 from control.api.handlers import BATCH_LIMIT, Handlers
 from control.api.messages import object_of_kv
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.scheduler.offers import Offers
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2, scheduling_pb2

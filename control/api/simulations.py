@@ -27,7 +27,7 @@ from control.api.authorization import Access
 from control.api.context import ApiContext, ClusterNetwork
 from control.api.errors import from_store
 from control.api.simulationslots import AT_ONCE, RESERVED, SimulationSlots
-from control.identity import ACCOUNT_PREFIX, Caller
+from control.ca.identity import ACCOUNT_PREFIX, Caller
 from control.insight.undo.entry import Inverse
 from control.store import snapshot
 from control.store.interface import KeyValue, StoreError

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import aiohttp
 
-from control.duplex import Duplex
+from control.transport.duplex import Duplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame

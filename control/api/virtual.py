@@ -19,7 +19,7 @@ from collections.abc import Mapping
 from typing import NoReturn, Protocol
 
 from control.api.selection import Selection
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource, fields
 from steersman._document import Document
 from steersman.errors import ApiError

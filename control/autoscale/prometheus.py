@@ -33,7 +33,7 @@ import aiohttp
 import msgspec
 
 from control.autoscale.replicas import Sample, UnusableMetricError
-from control.http import body_of
+from control.transport.http import body_of
 from steersman import goyaml
 from steersman.selectors import Selector
 from steersman.texts import read_text

@@ -1,6 +1,6 @@
 """The cluster's certificate authority: one EC P-256 key that signs the certificates of members, users and nodes.
 
-A certificate is an identity: its common name is the user, and its organisations are the groups (`control.identity`).
+A certificate is an identity: its common name is the user, and its organisations are the groups (`control.ca.identity`).
 This module therefore chooses the subject and the extensions, and takes only the public key from a signing request. The
 exception is `sign_request`, which signs requests that were already approved.
 
@@ -24,7 +24,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from control.identity import MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES
+from control.ca.identity import MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES
 from steersman._validity import Validity
 from steersman._wallclock import MAX_SKEW
 from steersman.clock import Clock

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from control.ca.certificates import BACKDATED, USER_LIFE
-from control.identity import NODE_PREFIX, Caller, ClientCertificate
+from control.ca.identity import NODE_PREFIX, Caller, ClientCertificate
 from control.store.interface import Cause, Committed, Delete, OverloadedError, Put, Store, Txn
 
 PREFIX: Final = "/bootstrap/users/"

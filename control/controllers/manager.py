@@ -21,7 +21,7 @@ from control.controllers.framework.runtime import ControllerRuntime
 from control.scheduler.decide import Profile
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder
 from steersman.clock import Clock, Entropy

@@ -18,7 +18,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from control.expiredwarnings import on_warning_expired
 from control.ingress import assembly, ingresses, proxyservice, reports, rules, traefik
 from control.ingress.acme import requests as certificate_requests
 from control.ingress.acme.issuer import Issuer
@@ -43,7 +42,8 @@ from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
-from control.views import EventAge
+from control.views.expiredwarnings import on_warning_expired
+from control.views.kinds import EventAge
 from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache

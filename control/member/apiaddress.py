@@ -13,7 +13,7 @@ from ipaddress import IPv4Address
 from typing import Any, Final
 
 from control.api.cluster.members import MemberAddresses, Members
-from control.config import BOOTSTRAP_PORT_OFFSET
+from control.config.member import BOOTSTRAP_PORT_OFFSET
 from control.controllers.network.announcer import API_CLASS, API_SERVICE
 from control.ingress.proxyservice import MANAGED_BY
 from control.member.bootstrap import ACTOR, CHECK_PERIOD_S

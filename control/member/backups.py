@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 import msgspec
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
-from control.config import EMBEDDED, MemberConfig
+from control.config.member import EMBEDDED, MemberConfig
 from control.registry import REGISTRY
 from control.store.interface import Store, StoreError
 from steersman._wallclock import Alarm

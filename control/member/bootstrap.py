@@ -17,7 +17,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from control import dualstack
 from control.admission.defaultingressclass import DEFAULT as DEFAULT_INGRESS_CLASS
 from control.api.authorization import reconcile as roles
 from control.api.cluster.members import Members
@@ -27,6 +26,7 @@ from control.api.writes import builtin_definitions
 from control.ingress.gateway.definitions import definitions, gateway_class
 from control.ingress.ingressclass import CLASS, CONTROLLER
 from control.raft.interface import RaftStatus
+from control.ranges import dualstack
 from control.registry import REGISTRY
 from control.registry.kinds.ipaddresses import range_status
 from control.registry.kinds.scheduling import SYSTEM_CLASSES

@@ -8,10 +8,10 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry, Gauge
 
-from control import identity
+from control.ca import identity
 from control.ca.certificates import CertificateError, load_certificate, needs_renewal, server_names
 from control.ca.files import PkiFolder, renew_member, replace_member
-from control.config import ConfigError
+from control.config.member import ConfigError
 from steersman._validity import validity_of_pem
 from steersman._wallclock import Alarm
 from steersman.clock import Clock, rfc3339

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from control.ca.files import PkiFolder
-from control.config import EMBEDDED, ConfigError, MemberConfig
+from control.config.member import EMBEDDED, ConfigError, MemberConfig
 from control.member import record
 from control.member.certificate import ensure_valid
 from steersman.client import AsyncClient

@@ -23,15 +23,15 @@ from control.api.webhooks.typechecking import check_policies
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
 from control.ca.certificates import CertificateAuthority
+from control.ca.identity import Caller
 from control.ca.tokens import JoinTokens
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
 from control.controllers.manager import ControllerManager
 from control.controllers.network import announcer, loadbalancer
 from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
-from control.identity import Caller
 from control.ingress.controller import run_ingress_controller
 from control.member import apiaddress, bootstrap, relocation
 from control.member.supervision import Part, supervise

@@ -23,7 +23,7 @@ import grpc
 import grpc.aio
 from prometheus_client import CollectorRegistry
 
-from control import admission, identity
+from control import admission
 from control.api import kubeletaccess
 from control.api.audit.calls import CallLog
 from control.api.authentication.impersonation import impersonated, is_requested
@@ -68,13 +68,13 @@ from control.api.webhooks.client import WebhookClient
 from control.api.webhooks.conversion import converter_of
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import prometheus_of
+from control.ca import identity
 from control.ca.files import PkiFolder
+from control.ca.identity import Caller
 from control.ca.tokens import JoinTokens
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.controllers import manager
 from control.controllers.network.addresspool import parse_pool
-from control.duplex import Duplex
-from control.identity import Caller
 from control.images.contents import Contents
 from control.images.names import ImageNames
 from control.images.peers import Peers
@@ -93,7 +93,6 @@ from control.member.supervision import RESTART_PAUSE_S, supervise
 from control.raft.metrics import ClusterMetrics
 from control.registry import REGISTRY
 from control.registry.custom.kinds import Converter
-from control.rpc import CallerResolver, Metadata
 from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
@@ -101,6 +100,8 @@ from control.sessions.settings import SessionSettings
 from control.store.embedded import EmbeddedStore
 from control.store.encryption import DecryptionError, ValueCipher, key_ids_on_disk
 from control.store.interface import KeyValue
+from control.transport.duplex import Duplex
+from control.transport.rpc import CallerResolver, Metadata
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
 from steersman.v1 import (

@@ -8,7 +8,7 @@ from typing import NoReturn
 
 import click
 
-from control.config import ConfigError, check_address, check_name, parse_cluster
+from control.config.member import ConfigError, check_address, check_name, parse_cluster
 from control.store import recovery
 from control.store.interface import StoreError
 from control.store.recovery import RecoveryError

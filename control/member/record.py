@@ -14,7 +14,7 @@ import msgspec
 from control.api.cluster.members import Members
 from control.ca import files
 from control.ca.files import PkiFolder
-from control.config import EMBEDDED, ConfigError, MemberConfig
+from control.config.member import EMBEDDED, ConfigError, MemberConfig
 
 log = logging.getLogger("control.member")
 

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.raft.interface import RaftError
 from control.raft.node import RaftNode
 from steersman_common.relocation import POLL_S, Location, member_host

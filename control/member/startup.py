@@ -12,7 +12,7 @@ from control.api.audit import AuditLog, Auditor, Rotation, read_policy
 from control.api.audit.policy import EVERYTHING_BRIEFLY
 from control.ca.certificates import CertificateError
 from control.ca.files import PkiFolder
-from control.config import ConfigError, MemberConfig
+from control.config.member import ConfigError, MemberConfig
 from control.store.encryption import EncryptionKey
 from steersman.clock import Clock, Entropy
 from steersman.texts import read_text

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from prometheus_client import CollectorRegistry
 
 from control.ca.files import PkiFolder
-from control.config import EMBEDDED, MemberConfig
+from control.config.member import EMBEDDED, MemberConfig
 from control.raft.interface import RaftConfig, StateMachine, TlsFiles
 from control.raft.metrics import RaftMetrics
 from control.raft.node import RaftNode

@@ -16,7 +16,7 @@ from control.scheduler.decide import Decision, FilterCache, Profile, explained, 
 from control.scheduler.explain import explain
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import Cache, quantity
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from control.views import Container, Pod
+from control.views.kinds import Container, Pod
 from steersman.selectors import NOTHING, Selector, from_label_selector
 from steersman.types.core import NodeSelector, PreferredSchedulingTerm, Toleration
 from steersman.types.meta import LabelSelector

@@ -31,9 +31,9 @@ from control.scheduler.pod import PodInfo, pod_info, pod_requests
 from control.scheduler.preempt import Preemption, preempt, violating_budgets, with_nominated
 from control.scheduler.queue import QueuedPod, SchedulingQueue
 from control.scheduler.volumes import VolumeLookup
-from control.timeslice import TimeSlice
-from control.views import Pod
+from control.views.kinds import Pod
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
+from control.watchdog.timeslice import TimeSlice
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import Recorder
 from steersman.clock import Clock, rfc3339

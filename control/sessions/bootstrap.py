@@ -22,15 +22,15 @@ from control.ca.certificates import (
     server_names,
 )
 from control.ca.files import PkiFolder
+from control.ca.identity import MEMBER_PREFIX, NODE_PREFIX, holder_of
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
 from control.ca.users import UserRecord, UserRecords
-from control.identity import MEMBER_PREFIX, NODE_PREFIX, holder_of
-from control.rpc import unary
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
 from control.sessions.servingcertificates import serving_names
 from control.store.interface import NoLeaderError, StoreError
+from control.transport.rpc import unary
 from steersman.client import AsyncClient
 from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, bad_request, unavailable

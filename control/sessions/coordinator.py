@@ -20,7 +20,7 @@ from ipaddress import IPv4Network
 from typing import Final, Protocol
 
 from control.controllers.nodes.nodelifecycle import heartbeat_period
-from control.dualstack import Ipv6Ranges
+from control.ranges.dualstack import Ipv6Ranges
 from control.sessions import relay_pb2
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats

@@ -14,8 +14,8 @@ import logging
 from typing import Final
 
 from control.ca.certificates import BACKDATED
+from control.ca.identity import Caller, holder_of
 from control.ca.node_keys import NodeKeys
-from control.identity import Caller, holder_of
 from control.sessions.documents import NodeDocument
 from control.sessions.follower import key_prefix
 from control.store.interface import Store

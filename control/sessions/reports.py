@@ -26,7 +26,7 @@ from control.sessions.feed import Feeds
 from control.sessions.localvolumes import LocalVolumeReports
 from control.sessions.podstatus import final_status, merged_status
 from control.sessions.storage import NodeDrivers, expanded_claim
-from control.timeslice import TimeSlice
+from control.watchdog.timeslice import TimeSlice
 from steersman.client import AsyncClient, WriteResult
 from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, conflict, forbidden, not_found

@@ -17,15 +17,12 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import grpc.aio
 
-from control import dualstack, podranges
 from control.ca.certificates import CertificateAuthority
+from control.ca.identity import Caller
 from control.ca.node_keys import NodeKeys
 from control.ca.tokens import JoinTokens
 from control.ca.users import UserRecords
-from control.duplex import Duplex
-from control.identity import Caller
-from control.pacing import PacedDuplex
-from control.rpc import CallerResolver
+from control.ranges import dualstack, podranges
 from control.sessions import relay_pb2
 from control.sessions.bootstrap import Bootstrap
 from control.sessions.coordinator import Coordinator, TakeSamples
@@ -44,6 +41,9 @@ from control.sessions.sessions import NOT_LEADING
 from control.sessions.settings import SessionSettings
 from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
 from control.store.interface import Store, StoreError
+from control.transport.duplex import Duplex
+from control.transport.pacing import PacedDuplex
+from control.transport.rpc import CallerResolver
 from steersman._reconciliation.events import EventRecorder
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy

@@ -7,15 +7,15 @@ from typing import Any, Final, cast
 
 import grpc.aio
 
-from control.duplex import Duplex
-from control.identity import MEMBER_PREFIX
-from control.rpc import stream, unary
+from control.ca.identity import MEMBER_PREFIX
 from control.sessions import relay_pb2, relay_pb2_grpc
 from control.sessions.bootstrap import peer_certificate
 from control.sessions.coordinator import ReferralError
 from control.sessions.service import SessionService
 from control.sessions.sessions import hello_of
 from control.sessions.streams import Frame, serve_frames, serve_logs
+from control.transport.duplex import Duplex
+from control.transport.rpc import stream, unary
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2, streams_pb2_grpc
 

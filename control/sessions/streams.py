@@ -19,13 +19,13 @@ from typing import Any, NamedTuple
 
 import grpc.aio
 
-from control.duplex import BROKEN, Duplex, refusal
-from control.rpc import StreamWriter
 from control.sessions.coordinator import Coordinator
 from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.sessions import Sessions
+from control.transport.duplex import BROKEN, Duplex, refusal
+from control.transport.rpc import StreamWriter
 from steersman._streamframes import POD_STARTING, FrameQueue
 from steersman.clock import Entropy
 from steersman.errors import ApiError, Cause, bad_request, not_found, unavailable

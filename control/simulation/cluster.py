@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from control import identity
 from control.api.context import ApiContext
 from control.api.customresources.controller import DefinitionController
 from control.api.customresources.serving import CustomResources
@@ -28,6 +27,7 @@ from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient, display_url
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
+from control.ca import identity
 from control.controllers.auth import serviceaccounts
 from control.controllers.cleanup import eventexpiry, ttlafterfinished
 from control.controllers.manager import ControllerManager
@@ -40,7 +40,7 @@ from control.simulation.nodes import SimulatedNodes
 from control.store.interface import KeyValue
 from control.store.local import LocalStore
 from control.store.mvcc import Budget
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.transport import Transport

@@ -12,9 +12,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from control import identity
 from control.api.local import LocalTransport
 from control.api.simulations import Start
+from control.ca import identity
 from control.simulation.fresh import FreshSimulation
 from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient

@@ -15,7 +15,7 @@ from control.ca.certificates import CertificateAuthority
 from control.controllers.nodes import nodelease
 from control.member import bootstrap
 from control.simulation.session import Simulation
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import Cache
 from steersman._timeouts import TICK_S
 from steersman.clock import ManualClock

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from control.autoscale.metrics_cache import MetricsCache
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import Clock, rfc3339
 from steersman.types import Node

@@ -22,7 +22,7 @@ from control.registry import Resource
 from control.simulation import forecast, undo
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.store.interface import KeyValue
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman.clock import ManualClock
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2

@@ -11,7 +11,7 @@ import msgspec
 from control import registry
 from control.api.simulations import UndoForecast
 from control.api.writes.undo_writer import UndoWriter
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import is_terminating, owners_of
 from control.registry.custom.definitions import DEFINITIONS

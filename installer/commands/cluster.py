@@ -53,7 +53,7 @@ def this_host() -> Iterator[Host]:
     if os.geteuid() != 0:
         command = click.get_current_context().command_path.partition(" ")[2]
         raise click.ClickException(f"this command needs root: run `sudo $(which steer) {command} …`")
-    from control.config import ConfigError
+    from control.config.member import ConfigError
     from installer import units
     from installer.host import Host, Layout, prepare_environment
     from steersman_cli.machine.progress import timed

@@ -8,7 +8,7 @@ from functools import cache
 
 import click
 
-from control.config import parse_seconds
+from control.config.member import parse_seconds
 from control.sessions.lease import lease_for
 from installer.flags import Flags
 from installer.host import InstallError

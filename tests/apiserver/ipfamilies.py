@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from control.dualstack import Ipv6Ranges
+from control.ranges.dualstack import Ipv6Ranges
 from steersman_common.ipfamilies import IPV6_SERVICE_RANGE, family_of
 from tests.apiserver.compare import kubernetes
 from tests.integration.conformance.conftest import MERGE

@@ -13,7 +13,7 @@ from typing import Any, Self
 import aiohttp
 
 from control.ca import files
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.member.member import Member
 from steersman.clock import SystemClock, SystemEntropy
 from tests.patience import PATIENCE_S

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from control.api.audit.messages import attributes_of
 from control.api.audit.trail import Entry, begin_part
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb

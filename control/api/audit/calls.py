@@ -13,12 +13,12 @@ from contextlib import aclosing
 from typing import Any, Final
 from urllib.parse import unquote
 
-from control import bridged
 from control.api.audit.messages import attributes_of, simulated_reads
 from control.api.audit.policy import Attributes
 from control.api.audit.trail import Auditor, Entry
-from control.identity import Caller, anonymous
+from control.ca.identity import Caller, anonymous
 from control.registry import Registry
+from control.transport import bridged
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb

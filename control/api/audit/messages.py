@@ -16,7 +16,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from control.api.audit.policy import Attributes
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb

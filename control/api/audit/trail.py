@@ -34,7 +34,7 @@ from control.api.audit.policy import (
     Verdict,
 )
 from control.api.audit.sink import AuditLog
-from control.identity import Caller, user_info
+from control.ca.identity import Caller, user_info
 from control.registry import Resource
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError

@@ -18,7 +18,7 @@ from control.api.authentication.oidc import Oidc, OidcError
 from control.api.authentication.revocation import Revocations
 from control.api.authentication.service_accounts import ServiceAccountTokens, TokenError
 from control.api.authentication.tokens import BootstrapTokens, StaticTokens
-from control.identity import Caller, SubjectCache, anonymous
+from control.ca.identity import Caller, SubjectCache, anonymous
 from steersman.errors import ApiError
 
 log = logging.getLogger("control.api")

@@ -21,7 +21,7 @@ from urllib.parse import unquote
 import msgspec
 
 from control.api.authorization import Access, Authorizer, require
-from control.identity import ACCOUNT_PREFIX, ACCOUNTS, ANONYMOUS, AUTHENTICATED, UNAUTHENTICATED, Caller
+from control.ca.identity import ACCOUNT_PREFIX, ACCOUNTS, ANONYMOUS, AUTHENTICATED, UNAUTHENTICATED, Caller
 from steersman.errors import bad_request
 
 PREFIX: Final = "impersonate-"

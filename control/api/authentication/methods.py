@@ -18,7 +18,7 @@ from control.api.authentication.tokens import BootstrapTokens, StaticTokens
 from control.api.context import ApiContext
 from control.ca import service_account_keys
 from control.ca.tokens import JoinTokens
-from control.config import ConfigError, MemberConfig
+from control.config.member import ConfigError, MemberConfig
 from control.registry.kinds import reviews
 from steersman.clock import Clock
 

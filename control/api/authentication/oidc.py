@@ -20,9 +20,9 @@ import jwt
 import msgspec
 
 from control.api.authentication.service_accounts import SKEW_S
+from control.ca.identity import AUTHENTICATED, Caller
 from control.ca.service_account_keys import verify
-from control.config import OidcConfig
-from control.identity import AUTHENTICATED, Caller
+from control.config.member import OidcConfig
 from steersman.clock import Clock
 from steersman_common.tls import client_context
 

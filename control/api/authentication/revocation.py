@@ -14,8 +14,8 @@ from contextlib import aclosing, suppress
 from typing import Final
 
 from control.api.leadership import Leadership
+from control.ca.identity import Caller
 from control.ca.users import PREFIX, UserRecords
-from control.identity import Caller
 from control.store.interface import CompactedError, Store, TooSlowError
 from steersman.errors import ApiError
 

@@ -20,8 +20,8 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
+from control.ca.identity import ACCOUNT_PREFIX, CREDENTIAL_ID, Caller, service_account
 from control.ca.service_account_keys import ServiceAccountKeys, UnknownKeyError
-from control.identity import ACCOUNT_PREFIX, CREDENTIAL_ID, Caller, service_account
 from control.store.interface import KeyValue, StoreError
 from steersman.clock import Clock, Entropy, parse_time, rfc3339
 

@@ -21,7 +21,7 @@ from control.api.authentication.service_accounts import (
     ServiceAccountTokens,
 )
 from control.api.context import ApiContext
-from control.identity import Caller, anonymous
+from control.ca.identity import Caller, anonymous
 from control.registry import Document, Resource
 from control.registry.fielderrors import ErrorList
 from steersman.errors import bad_request, conflict, forbidden, not_found

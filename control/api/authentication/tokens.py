@@ -11,8 +11,8 @@ import hashlib
 from pathlib import Path
 from typing import Final
 
+from control.ca.identity import AUTHENTICATED, Caller
 from control.ca.tokens import JoinTokens, TokenError
-from control.identity import AUTHENTICATED, Caller
 from control.store.interface import StoreError
 
 BOOTSTRAP_PREFIX: Final = "system:bootstrap:"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from control.api.audit import trail
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.errors import ApiError, forbidden
 
 

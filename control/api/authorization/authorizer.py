@@ -9,7 +9,7 @@ from control.api.authorization.node_authorizer import NodeAuthorizer
 from control.api.authorization.rbac import Roles, Rules
 from control.api.authorization.rules import EVERYTHING
 from control.api.authorization.trash import access_to_claims
-from control.identity import MASTERS, MEMBERS, Caller
+from control.ca.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store
 
 PRIVILEGED_GROUPS: Final = frozenset((MASTERS, MEMBERS))

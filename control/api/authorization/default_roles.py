@@ -34,7 +34,7 @@ from control.api.authorization.notation import (
     rules,
 )
 from control.api.authorization.rules import EVERYTHING, Rule
-from control.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
+from control.ca.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
 from steersman._document import Document
 from steersman_common.images import namespaces

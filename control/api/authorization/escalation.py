@@ -21,7 +21,7 @@ import msgspec
 from control.api.authorization.access import Access
 from control.api.authorization.authorizer import ClusterAuthorizer, is_superuser
 from control.api.authorization.rules import EVERYTHING, Rule, compact, missing, quoted, rights_in
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Document, Resource
 from control.registry.kinds.rbac import GROUP
 from steersman.errors import ApiError, forbidden, not_found

@@ -22,7 +22,7 @@ import msgspec
 
 from control.api.authorization.access import Access
 from control.api.authorization.rules import Rule, allows
-from control.identity import ACCOUNT_PREFIX, Caller
+from control.ca.identity import ACCOUNT_PREFIX, Caller
 from control.registry.kinds.rbac import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GROUP, ROLE_BINDINGS, ROLES
 from control.store.interface import Event, Store, Watch
 

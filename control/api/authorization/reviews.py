@@ -11,7 +11,7 @@ from control.api.authorization.access import Access, Authorizer
 from control.api.authorization.authorizer import ClusterAuthorizer
 from control.api.authorization.rules import Rule
 from control.api.virtual import Virtual
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Document
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds import reviews

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from control.api.authorization.access import Access, Authorizer
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
 from control.registry.kinds.certificates import CERTIFICATE_SIGNING_REQUESTS, GROUP
 from steersman.errors import ApiError, forbidden

@@ -6,8 +6,8 @@ from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store
 from control.ca.certificates import CertificateAuthority, ca_hash, load_certificate, pem_blocks
+from control.ca.identity import Caller
 from control.ca.node_keys import NodeKeys
-from control.identity import Caller
 from control.store.interface import StoreError
 from steersman.clock import rfc3339
 from steersman.v1 import cluster_pb2 as pb

@@ -19,7 +19,7 @@ from prometheus_client import CollectorRegistry, Gauge
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.interface import Store, StoreError
 from steersman.answers import Answer
 from steersman.clock import parse_time

@@ -14,7 +14,7 @@ from typing import Final
 from control.api.context import ApiContext
 from control.api.selection import Selection
 from control.api.virtual import Virtual, selected
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.kinds.events import COMPONENT_STATUSES
 from control.store.interface import StoreError
 from steersman._document import Document

@@ -29,7 +29,7 @@ from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
 from control.ca.certificates import CertificateError
-from control.identity import MEMBER_PREFIX, Caller
+from control.ca.identity import MEMBER_PREFIX, Caller
 from control.raft.interface import RaftError, RaftStatus
 from control.store.encryption import EncryptionKey
 from control.store.interface import Cause, Put, Store, StoreError, Txn

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from control.config import BOOTSTRAP_PORT_OFFSET
+from control.config.member import BOOTSTRAP_PORT_OFFSET
 from control.store.interface import Cause, CompactedError, Delete, Put, Store, TooSlowError, Txn
 from steersman.errors import unavailable
 from steersman_common.ipfamilies import host_of

@@ -23,8 +23,8 @@ from control.api.authorization import Access, require
 from control.api.cluster.members import Members
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
-from control.config import ConfigError, check_address, check_name
-from control.identity import Caller
+from control.ca.identity import Caller
+from control.config.member import ConfigError, check_address, check_name
 from control.raft.interface import MembershipBusyError, MembershipError, MemberStatus, NotLeaderError, RaftStatus
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request, not_found, unavailable

@@ -13,12 +13,12 @@ from typing import Final
 
 import msgspec
 
-from control import dualstack, podranges
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store
+from control.ca.identity import Caller
 from control.controllers.network.addresspool import AddressPool
-from control.identity import Caller
+from control.ranges import dualstack, podranges
 from control.registry import decode_stored
 from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges
 from control.store.interface import Cause, Conflicted, Put, StoreError, Txn

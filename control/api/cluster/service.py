@@ -14,8 +14,8 @@ from control.api.cluster.membership import member_message
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
 from control.ca.certificates import CertificateAuthority
+from control.ca.identity import MEMBER_PREFIX, Caller
 from control.ca.tokens import JoinTokens, TokenError, TokenInfo
-from control.identity import MEMBER_PREFIX, Caller
 from control.raft.interface import MembershipError, NotLeaderError, RaftStatus
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request, not_found, unavailable

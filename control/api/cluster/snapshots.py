@@ -19,7 +19,7 @@ from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
 from control.ca.files import PkiFolder
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.raft.interface import NotLeaderError
 from control.raft.messages import SnapshotMeta
 from control.store import snapshot

@@ -10,8 +10,8 @@ from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
 from control.ca.certificates import USER_LIFE, CertificateAuthority, CertificateError
+from control.ca.identity import ANONYMOUS, MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES, Caller, holder_of
 from control.ca.users import UserRecord, UserRecords
-from control.identity import ANONYMOUS, MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES, Caller, holder_of
 from control.store.interface import StoreError
 from steersman.clock import rfc3339
 from steersman.errors import bad_request

@@ -16,7 +16,7 @@ from typing import Any, Final
 from control import registry
 from control.api.context import ApiContext
 from control.api.handlers import Handlers
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.custom.definitions import CLEANUP, DEFINITIONS, condition, set_condition
 from control.registry.custom.naming import accepted
 from control.registry.fielderrors import at

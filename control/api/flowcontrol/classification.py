@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from control.identity import ACCOUNT_PREFIX, Caller
+from control.ca.identity import ACCOUNT_PREFIX, Caller
 
 ANY: Final = "*"
 

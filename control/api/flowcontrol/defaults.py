@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from control.identity import ACCOUNTS, AUTHENTICATED, MASTERS, NODES, UNAUTHENTICATED
+from control.ca.identity import ACCOUNTS, AUTHENTICATED, MASTERS, NODES, UNAUTHENTICATED
 from control.registry.kinds.flowcontrol import ANY, FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
 from steersman._document import Document
 

@@ -28,7 +28,7 @@ from control.api.flowcontrol.defaults import LEVELS, MANDATORY, SCHEMAS
 from control.api.flowcontrol.levels import Flow, PriorityLevels, Seat, Tally
 from control.api.flowcontrol.metrics import FlowMetrics
 from control.api.requestinfo import RequestInfo
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.kinds.flowcontrol import FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
 from control.store.interface import Store
 from steersman.clock import Clock

@@ -22,11 +22,11 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from control import metrics
 from control.api.errors import no_leader
 from control.api.grpc.forwarding_client import CALL_BYTES, RESPONSES, BrokenError, ForwardingClient
 from control.api.leadership import Leadership
-from control.identity import Caller, forwarded_metadata, identified
+from control.ca.identity import Caller, forwarded_metadata, identified
+from control.transport import metrics
 from steersman.clock import Clock, Entropy
 from steersman.errors import DETAILS_KEY, ApiError
 from steersman.transport import CHANNEL_OPTIONS

@@ -26,7 +26,7 @@ from google.protobuf.message import Message
 from control.api import audit
 from control.api import forwarding_pb2 as fpb
 from control.api import forwarding_pb2_grpc as rpc
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

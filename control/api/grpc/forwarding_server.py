@@ -14,13 +14,13 @@ from typing import Any, Final
 import grpc.aio
 from google.protobuf.message import Message
 
-from control import metrics
 from control.api import audit
 from control.api import forwarding_pb2 as fpb
 from control.api import forwarding_pb2_grpc as rpc
 from control.api.handlers import Handlers
-from control.identity import Caller
-from control.rpc import CallerResolver, StreamWriter, refuse
+from control.ca.identity import Caller
+from control.transport import metrics
+from control.transport.rpc import CallerResolver, StreamWriter, refuse
 from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb

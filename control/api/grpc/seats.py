@@ -11,7 +11,7 @@ from typing import Any
 from control.api.audit.messages import attributes_of
 from control.api.flowcontrol import Flow, FlowControl
 from control.api.requestinfo import RequestInfo
-from control.identity import MASTERS, Caller
+from control.ca.identity import MASTERS, Caller
 from control.registry import Registry
 
 Handler = Callable[[Any, Caller], Awaitable[Any]]

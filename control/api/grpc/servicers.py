@@ -14,7 +14,6 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-from control import metrics, rpc
 from control.api.audit.calls import CallLog
 from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.backup_schedule import BackupScheduleHandlers
@@ -29,8 +28,9 @@ from control.api.grpc.forwarding import LeaderClient
 from control.api.grpc.seats import seated
 from control.api.handlers import Handlers
 from control.api.scheduling import SchedulingHandlers
-from control.identity import Caller
-from control.rpc import CallerResolver, internal_error, refuse
+from control.ca.identity import Caller
+from control.transport import metrics, rpc
+from control.transport.rpc import CallerResolver, internal_error, refuse
 from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc, scheduling_pb2_grpc

@@ -6,13 +6,13 @@ from typing import Any
 
 import grpc.aio
 
-from control import rpc
 from control.api.audit import Attributes
 from control.api.audit.calls import CallLog
 from control.api.reports import Reports
 from control.api.simulations import Simulations
-from control.identity import Caller
-from control.rpc import CallerResolver
+from control.ca.identity import Caller
+from control.transport import rpc
+from control.transport.rpc import CallerResolver
 from steersman.errors import ApiError
 from steersman.v1 import simulation_pb2, simulation_pb2_grpc
 

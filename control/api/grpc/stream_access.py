@@ -8,7 +8,7 @@ from control.api.audit import Attributes
 from control.api.audit.calls import CallLog
 from control.api.context import ApiContext
 from control.api.webhooks import connect
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.errors import ApiError
 
 # The method of the Streams service for each pod subresource.

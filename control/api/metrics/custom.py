@@ -19,12 +19,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from control import identity
 from control.api.context import ApiContext
 from control.api.selection import Selection
 from control.autoscale.adapters import CUSTOM, EXTERNAL, VERSIONS
 from control.autoscale.prometheus import CustomRule, ExternalRule, Prometheus, matchers
 from control.autoscale.replicas import Sample, UnusableMetricError
+from control.ca import identity
 from control.registry import Resource
 from steersman import quantity, selectors
 from steersman._document import Document

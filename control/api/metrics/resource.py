@@ -20,7 +20,7 @@ from control.api.selection import Selection
 from control.api.virtual import Virtual, selected
 from control.autoscale.metrics_cache import ClaimUsage, MetricsCache, NodeUsage, PodUsage, Usage
 from control.autoscale.usage_history import Owners
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.kinds.metrics import CLAIM_METRICS, NODE_METRICS, POD_METRICS, cpu_text, memory_text
 from control.registry.resources import Resource
 from steersman._document import Document

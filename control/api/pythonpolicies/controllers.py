@@ -16,7 +16,7 @@ from control.api.local import LocalTransport
 from control.api.pythonpolicies.admission import Function, LoadedPythonPolicy, PythonPolicies
 from control.api.pythonpolicies.definition import GROUP, KIND, WORKING
 from control.api.pythonpolicies.process import PolicyError
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError, AsyncClient
 from steersman._document import Document
 from steersman.clock import Clock, Entropy, rfc3339

@@ -11,10 +11,10 @@ import msgspec
 from control.api import audit
 from control.api.context import ApiContext
 from control.api.webhooks import connect
-from control.duplex import Duplex
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight.why.inspector import Right, Unchecked
 from control.insight.why.source import Source
+from control.transport.duplex import Duplex
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1.streams_pb2 import InspectStart, StreamFrame

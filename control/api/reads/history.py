@@ -9,7 +9,7 @@ from control.api.context import ApiContext
 from control.api.errors import expired_before, from_store
 from control.api.messages import object_of
 from control.api.reads.incarnation import first_visible_revision
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight import history, point_in_time
 from control.insight.point_in_time import PointInTime
 from control.registry import Resource

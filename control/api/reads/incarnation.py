@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from control.api.authorization import Access
 from control.api.context import ApiContext
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
 from control.registry.kinds.core import NAMESPACES
 

@@ -25,11 +25,11 @@ from control.api.reads import paging
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
 from control.api.selection import Selection
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight.point_in_time import PointInTime
 from control.registry import Resource
 from control.store.interface import CompactedError, FutureRevisionError, KeyValue, StoreError
-from control.timeslice import TimeSlice
+from control.watchdog.timeslice import TimeSlice
 from steersman.errors import ApiError, bad_request, expired, not_found
 from steersman.v1 import objects_pb2 as pb
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from control.api.authorization import Access, denied, rbac
 from control.api.context import ApiContext
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.interface import CompactedError, TooSlowError
 from steersman.errors import ApiError
 

@@ -23,7 +23,7 @@ from control.api.reads.agents import AgentLink, OpenStream
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
 from control.api.reads.logtails import log_tail
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight import changes, trace, why
 from control.insight.changes import Change
 from control.insight.point_in_time import PointInTime

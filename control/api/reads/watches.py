@@ -26,7 +26,7 @@ from control.api.reads.incarnation import first_visible_revision
 from control.api.reads.objects import ObjectReader
 from control.api.reads.openwatches import OpenWatch, OpenWatches
 from control.api.selection import Selection
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
 from control.store.interface import Cause, Event, EventBatch, FutureRevisionError, KeyValue, StoreError
 from steersman.errors import ApiError, bad_request, expired

@@ -32,10 +32,10 @@ from control.api.rest.request import Request
 from control.api.rest.streams.pod_proxy_subresource import HOP_BY_HOP, ForwardedResponse, forwarded_headers
 from control.api.rest.streams.upgrade import SWITCHING, join, upgrade_headers
 from control.api.webhooks.client import ANSWER_LIMIT, WebhookClient, WebhookError
-from control.http import body_of
-from control.identity import MEMBER_PREFIX, Caller
+from control.ca.identity import MEMBER_PREFIX, Caller
 from control.registry.custom.kinds import version_order
 from control.registry.kinds.apiregistration import API_SERVICES, availability
+from control.transport.http import body_of
 from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, unavailable

@@ -14,7 +14,7 @@ from control.api.audit import Attributes, Auditor
 from control.api.requestinfo import RequestInfo
 from control.api.rest.request import AUDIT_ID, Request
 from control.api.rest.responses import Response
-from control.identity import ANONYMOUS, UNAUTHENTICATED, Caller
+from control.ca.identity import ANONYMOUS, UNAUTHENTICATED, Caller
 from steersman.clock import Entropy
 
 ID_LIMIT: Final = 64  # characters in an ID chosen by the client; longer ones are replaced

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from control import bridged
 from control.api.authentication import peer_certificate
+from control.transport import bridged
 from steersman.clock import Entropy
 
 log = logging.getLogger("control.api")

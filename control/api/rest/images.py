@@ -29,7 +29,7 @@ from control.api.authorization import require
 from control.api.context import ApiContext
 from control.api.rest import imagepaths
 from control.api.rest.imagepaths import CATALOG_PATH, LIST_PATH, RepositoryPath
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.images.contents import ContentError, DigestError, RegistryFullError, Upload, is_digest
 from control.images.manifests import LIMIT, ManifestError
 from control.images.names import NamedImage

@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
 HEADER: Final = "Kubectl-Session"

@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from control import registry, sizing
+from control import registry
 from control.api.errors import from_store
 from control.api.handlers import Handlers
 from control.api.reads.objects import ENCODED, JOINED, Listing
@@ -31,6 +31,7 @@ from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.rest.serialized import SerializedObjects
 from control.api.selection import Selection
+from control.config import sizing
 from control.registry import Resource
 from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError

@@ -23,7 +23,7 @@ from control.api.requestinfo import RequestInfo, request_info, unknown_path
 from control.api.rest.negotiation import JSON_TYPE
 from control.api.rest.query import Query, number, timeout, write_options
 from control.api.rest.responses import Response
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
 METHODS: Final = {"why": "GET", "changes": "GET", "trace": "GET", "undo": "POST"}

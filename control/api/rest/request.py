@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from control.api.audit.trail import Entry
     from control.api.flowcontrol import Flow, Seat
-    from control.identity import Caller
+    from control.ca.identity import Caller
 
 AUDIT_ID: Final = "Audit-Id"
 

@@ -19,7 +19,6 @@ from aiohttp import web
 from multidict import CIMultiDict
 from prometheus_client import CollectorRegistry
 
-from control import metrics
 from control.api.audit import Auditor
 from control.api.authentication import Authenticator, impersonation, is_cross_site, unauthorized
 from control.api.authorization import Access, require
@@ -47,8 +46,9 @@ from control.api.rest.responses import Response
 from control.api.rest.slis import HealthMetrics
 from control.api.rest.watches import WatchHandlers
 from control.api.rest.writes import WriteHandlers
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
+from control.transport import metrics
 from steersman.errors import ApiError, bad_request
 
 if TYPE_CHECKING:

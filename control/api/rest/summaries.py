@@ -14,7 +14,7 @@ from control.api.rest.negotiation import PLAIN, Representation
 from control.api.rest.query import Query
 from control.registry import Resource
 from control.registry.kinds.pods.printing import summarize
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman_common.podresources import reserved_requests
 from steersman_common.references import pod_references
 

@@ -29,7 +29,7 @@ from control.api.rest import query, responses
 from control.api.rest.query import Query
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

@@ -27,7 +27,7 @@ from weakref import WeakValueDictionary
 import msgspec
 from aiohttp import HttpVersion11, web
 
-from control import metrics, watchdog
+from control import watchdog
 from control.api.handlers import Handlers
 from control.api.reads.guard import guarded
 from control.api.reads.objects import Listing
@@ -42,6 +42,7 @@ from control.api.rest.responses import CACHE_CONTROL
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, subprotocols, while_open
 from control.api.selection import Selection
 from control.store.interface import Event, EventBatch
+from control.transport import metrics
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 

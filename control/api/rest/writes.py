@@ -26,7 +26,7 @@ from control.api.rest.reads import ReadHandlers, joined, selection_of
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.writes.parameters import MAX_INT64, revision_of
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.kinds.core import BINDINGS
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2 as pb

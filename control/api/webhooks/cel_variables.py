@@ -9,7 +9,7 @@ from control.admission import Request, View
 from control.api.authorization import Access
 from control.api.context import ApiContext
 from control.api.webhooks.matching import review_request
-from control.identity import Caller, service_account
+from control.ca.identity import Caller, service_account
 from control.registry import Resource
 from steersman._document import Document
 

@@ -27,8 +27,8 @@ from yarl import URL
 
 from control.api.context import ApiContext
 from control.api.tunnel import SERVICE_NAME, Connector, Pump
-from control.duplex import Duplex
-from control.http import body_of
+from control.transport.duplex import Duplex
+from control.transport.http import body_of
 from steersman.errors import ApiError
 from steersman_common.tls import client_context
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from control import admission
 from control.api.context import ApiContext
-from control.identity import Caller
+from control.ca.identity import Caller
 
 KINDS: Final = {"exec": "Exec", "attach": "Attach", "portforward": "PortForward", "proxy": "Proxy"}
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from control.admission import Request, View
-from control.identity import user_info
+from control.ca.identity import user_info
 from control.registry import Resource
 from control.registry.selectors import parsed
 from steersman._document import Document

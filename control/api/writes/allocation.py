@@ -17,11 +17,11 @@ from typing import Final
 
 import msgspec
 
-from control import dualstack, podranges
 from control.api.context import ApiContext
 from control.api.writes import ipfamilies, namespace_defaults
 from control.ca.node_keys import NodeKeys
 from control.ca.users import node_revocation
+from control.ranges import dualstack, podranges
 from control.registry import Resource, decode_stored
 from control.registry.kinds import services
 from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges

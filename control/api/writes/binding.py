@@ -12,7 +12,7 @@ from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import DEFAULT_NAMESPACE, posted_to
 from control.api.writes.plans import CHANGED, Change
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource
 from control.store.interface import Put
 from steersman._document import Document

@@ -17,7 +17,7 @@ from control.api.reads.objects import check_namespace
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.quota import QuotaAccounting, order_keys
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.interface import Committed, Delete, KeyValue, Put
 from steersman.errors import bad_request, not_found
 from steersman.v1 import objects_pb2 as pb

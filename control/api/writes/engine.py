@@ -40,8 +40,8 @@ from control.store.interface import (
     Txn,
     TxnResult,
 )
-from control.timeslice import TimeSlice
 from control.watchdog import WATCHDOG, StalledError
+from control.watchdog.timeslice import TimeSlice
 from steersman.errors import ApiError, too_large
 from steersman.v1 import objects_pb2 as pb
 

@@ -23,7 +23,7 @@ from control.api.context import ApiContext
 from control.api.writes.allocation import Allocator
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Keys, Op
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.interface import KeyValue, Put
 from steersman._document import Document
 from steersman.clock import rfc3339

@@ -12,7 +12,7 @@ from typing import Final
 
 from control.api import conversion
 from control.api.context import ApiContext
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
 from steersman._document import Document

@@ -17,7 +17,7 @@ from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import UNNAMED, named_in
 from control.api.writes.plans import Change, answering_scale, require_stored
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields
 from control.registry.fielderrors import format_value
 from control.registry.patches import json_patch

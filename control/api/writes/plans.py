@@ -32,7 +32,7 @@ from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
 from control.api.writes.parameters import UNNAMED, named_in
 from control.api.writes.quota import QuotaAccounting, order_keys
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields, unsupported
 from control.registry.kinds.core import NAMESPACES
 from control.registry.managedfields import Entry, same_but_time

@@ -20,7 +20,7 @@ from control.api.context import ApiContext
 from control.api.reads.reasons import ReasonReader
 from control.api.simulations import Simulations, UndoForecast
 from control.api.writes.undo_writer import UndoWriter, Write
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.insight.changes import Change
 from control.insight.undo import attempts, losses, volumes
 from control.insight.undo.entry import Inverse

@@ -24,8 +24,8 @@ from typing import Any, ClassVar, Final
 from msgspec import field
 
 from control.ca.certificates import CertificateError, RequestedSubject, requested_subject
+from control.ca.identity import NODE_PREFIX, NODES
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.identity import NODE_PREFIX, NODES
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.views import ClusterRole
+from control.views.kinds import ClusterRole
 from steersman._reconciliation.intents import NOTHING, Failure, Patch, Result
 from steersman.selectors import from_label_selector
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.views import ServiceAccount
+from control.views.kinds import ServiceAccount
 from steersman import ApiError
 from steersman._reconciliation.intents import Create, Failure, Patch, Plan, Result
 from steersman.types import ConfigMap, Namespace

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views import ServiceAccount
+from control.views.kinds import ServiceAccount
 from steersman import ApiError
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result
 from steersman.types import Secret

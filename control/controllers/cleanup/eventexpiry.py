@@ -10,7 +10,7 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views import EventAge
+from control.views.kinds import EventAge
 from steersman._reconciliation.intents import Delete, Failure, Result
 from steersman._wallclock import elapsed_s
 

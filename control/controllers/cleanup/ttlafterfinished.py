@@ -6,7 +6,7 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views import Job
+from control.views.kinds import Job
 from steersman._reconciliation.intents import NOTHING, Delete, Failure, Result
 from steersman._wallclock import Alarm, elapsed_s
 

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import Any, Generic
 
 from control.controllers.framework.controller import Caches, Controller, Key, View
-from control.expiredwarnings import on_warning_expired
-from control.timeslice import TimeSlice
+from control.views.expiredwarnings import on_warning_expired
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
+from control.watchdog.timeslice import TimeSlice
 from steersman import ApiError, AsyncClient
 from steersman._reconciliation.events import Recorder, reference
 from steersman._reconciliation.intents import NOTHING, WARNING, Failure, RecordEvent, Result, Write

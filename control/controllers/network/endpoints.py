@@ -21,7 +21,7 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.network.endpointslice import SERVICE_LABEL, service_of
-from control.views import Endpoints
+from control.views.kinds import Endpoints
 from steersman._document import Document
 from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Result
 from steersman.types import EndpointSlice, Service

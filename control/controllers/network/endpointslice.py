@@ -34,7 +34,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network import topologyhints
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result

@@ -20,7 +20,7 @@ from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
 from control.controllers.network.endpointslice import GENERATED_BASE_MAX, MANAGED_BY_LABEL, SERVICE_LABEL, service_of
-from control.views import Endpoints
+from control.views.kinds import Endpoints
 from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result

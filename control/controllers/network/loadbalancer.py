@@ -29,8 +29,8 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.network import metallb
 from control.controllers.network.addresspool import AddressPool
 from control.controllers.network.allocations import Allocations
-from control.expiredwarnings import on_warning_expired
-from control.views import EventAge
+from control.views.expiredwarnings import on_warning_expired
+from control.views.kinds import EventAge
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result

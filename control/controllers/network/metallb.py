@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from control.controllers.framework.controller import ControllerContext, Enqueue
-from control.views import ValidatingWebhookConfiguration
+from control.views.kinds import ValidatingWebhookConfiguration
 from steersman.types import KubeObject, Namespace, Service
 from steersman_common import foreign
 from steersman_common.foreign import values

@@ -32,7 +32,7 @@ from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
 from control.scheduler.volumes import is_exclusive
-from control.views import NODE_NOT_READY, Pod
+from control.views.kinds import NODE_NOT_READY, Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result

@@ -19,7 +19,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from control.scheduler.taints import NO_EXECUTE, UNREACHABLE, eviction_time, tolerates
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman._reconciliation.intents import NORMAL, Delete, Patch, Plan, RecordEvent
 from steersman.clock import rfc3339
 from steersman.types.core import ObjectReference, Taint

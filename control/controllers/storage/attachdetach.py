@@ -17,7 +17,7 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import SHARED_MODES
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent, Result

@@ -13,7 +13,7 @@ import msgspec
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.framework.ownerreferences import controller_reference
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Failure, Plan, RecordEvent, Result
 from steersman.types.storage import PersistentVolumeClaim

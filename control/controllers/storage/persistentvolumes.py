@@ -29,7 +29,7 @@ from control.controllers.storage.trash import Disposal, move_to_trash, namespace
 from control.scheduler.nodeselector import selects
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import requested_size, size, unfit, waits
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (

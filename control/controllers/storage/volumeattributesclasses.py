@@ -17,7 +17,7 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.views import VolumeAttributesClass
+from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Failure, Patch, Plan, Result
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 

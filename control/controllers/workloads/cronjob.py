@@ -37,7 +37,7 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.framework.dependents import Dependents
 from control.controllers.framework.ownerreferences import controller_reference
-from control.views import CronJob, Job
+from control.views.kinds import CronJob, Job
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,

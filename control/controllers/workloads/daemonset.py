@@ -28,7 +28,7 @@ from control.controllers.workloads import revisions
 from control.controllers.workloads.daemonset_nodes import Eligibility, daemon_pod, node_of, placement
 from control.controllers.workloads.pods import BURST, create_pod, delete_pod, is_available, template_of
 from control.controllers.workloads.rollout import scaled
-from control.views import ControllerRevision, DaemonSet, Pod
+from control.views.kinds import ControllerRevision, DaemonSet, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Plan, RecordEvent, Result, UpdateStatus
 from steersman._wallclock import elapsed_s

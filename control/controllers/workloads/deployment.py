@@ -38,7 +38,7 @@ from control.controllers.framework.dependents import Dependents
 from control.controllers.framework.ownerreferences import claim, controller_reference
 from control.controllers.workloads import rollback, rollout
 from control.controllers.workloads.deployment_status import StatusDraft, write_status
-from control.views import Deployment, Pod, ReplicaSet
+from control.views.kinds import Deployment, Pod, ReplicaSet
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,

@@ -16,7 +16,7 @@ import msgspec
 
 from control.controllers.framework import conditions
 from control.controllers.workloads import rollout
-from control.views import Deployment, ReplicaSet
+from control.views.kinds import Deployment, ReplicaSet
 from steersman._reconciliation.intents import Failure, Plan, UpdateStatus
 from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339

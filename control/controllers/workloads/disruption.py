@@ -20,7 +20,7 @@ from typing import Any
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.workloads.rollout import scaled
-from control.views import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
+from control.views.kinds import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result

@@ -54,7 +54,7 @@ from control.controllers.workloads.job_pods import (
     tracked,
 )
 from control.controllers.workloads.pods import BURST, creatable, create_pod, delete_pod
-from control.views import Job, Pod
+from control.views.kinds import Job, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,

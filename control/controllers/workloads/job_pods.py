@@ -17,7 +17,7 @@ import msgspec
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads import job_policies as policies
 from control.controllers.workloads.pods import GENERATED_BASE_MAX, deletion_rank
-from control.views import Job, Pod
+from control.views.kinds import Job, Pod
 from steersman._reconciliation.intents import Patch
 from steersman_common.annotations import JOB_FAILED
 

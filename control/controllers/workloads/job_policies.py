@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections.abc import Iterable
 
 from control.controllers.workloads import job_indexes
-from control.views import ContainerStatus, Job, Pod
+from control.views.kinds import ContainerStatus, Job, Pod
 from steersman._wallclock import is_future
 from steersman.clock import parse_time
 from steersman.types.batch import PodFailurePolicyOnExitCodes, PodFailurePolicyRule

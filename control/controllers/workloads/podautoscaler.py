@@ -26,7 +26,7 @@ from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
 from control.autoscale.surges import thresholds_of
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError, quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from control.controllers.framework.ownerreferences import is_kind
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import Cache
 from steersman.types import KubeObject
 

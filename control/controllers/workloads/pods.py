@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 import msgspec
 
 from control.controllers.framework.ownerreferences import controller_reference
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent

@@ -41,7 +41,7 @@ from control.controllers.workloads.pods import (
     pod_document,
     template_of,
 )
-from control.views import Pod, ReplicaSet, ReplicationController
+from control.views.kinds import Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus

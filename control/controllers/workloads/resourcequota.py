@@ -10,7 +10,7 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.views import ResourceQuota
+from control.views.kinds import ResourceQuota
 from steersman._reconciliation.intents import NOTHING, Failure, Result, UpdateStatus
 
 NAME = "resourcequota-controller"

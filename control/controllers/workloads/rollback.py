@@ -13,7 +13,7 @@ from typing import Any, Final
 from control.controllers.framework import conditions
 from control.controllers.workloads import rollout
 from control.controllers.workloads.deployment_status import PROGRESSING, TIMED_OUT
-from control.views import Deployment, ReplicaSet
+from control.views.kinds import Deployment, ReplicaSet
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Patch, Plan, RecordEvent
 from steersman_common.annotations import ROLLBACK, ROLLED_BACK

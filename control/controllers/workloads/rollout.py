@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from control.views import Deployment, ReplicaSet
+from control.views.kinds import Deployment, ReplicaSet
 from steersman.types.apps import RollingUpdateDeployment
 from steersman_common.changes import LAST_APPLIED
 

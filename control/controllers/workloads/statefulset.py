@@ -44,7 +44,7 @@ from control.controllers.workloads.statefulset_pods import (
     stateful_pod,
     sync_claims,
 )
-from control.views import ControllerRevision, Pod, StatefulSet
+from control.views.kinds import ControllerRevision, Pod, StatefulSet
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result, UpdateStatus
 from steersman.types.apps import RollingUpdateStatefulSet, StatefulSetStatus

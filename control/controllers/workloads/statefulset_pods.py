@@ -16,7 +16,7 @@ from typing import Any, Final
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads.pods import pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
-from control.views import Pod, StatefulSet
+from control.views.kinds import Pod, StatefulSet
 from steersman import quantity
 from steersman._document import Document
 from steersman._reconciliation.events import reference

@@ -13,7 +13,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from control.expiredwarnings import on_warning_expired
 from control.ingress.acme import secrets
 from control.ingress.acme.ledger import Ledger, key_of
 from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, wait_for_proxies
@@ -23,7 +22,8 @@ from control.ingress.acme.settings import FAILED, ISSUED, ORDERED, AcmeSettings
 from control.ingress.acme.storage import Storage
 from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
-from control.views import EventAge
+from control.views.expiredwarnings import on_warning_expired
+from control.views.kinds import EventAge
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman._wallclock import Alarm

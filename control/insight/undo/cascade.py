@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from control.ca.identity import MEMBER_PREFIX
 from control.controllers.cleanup import garbagecollector, namespace
-from control.identity import MEMBER_PREFIX
 from control.insight.changes import Change, consequences
 from control.insight.undo.timeline import Timeline, Version, owners_of, timeline_of, versions_of
 from control.insight.why.story import is_person

@@ -28,7 +28,7 @@ from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import quantity, types
 from steersman.answers import Finding
 from steersman.types import Namespace, Node

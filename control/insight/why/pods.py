@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from control import views
 from control.insight.why import capacity, claims, configuration, containers, missing, placement, podnetwork, rejections
 from control.insight.why.explanation import (
     Explanation,
@@ -23,6 +22,7 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.fixes import Fix, advise, fix_container, in_namespace
 from control.insight.why.view import View
+from control.views import kinds as views
 from steersman import quantity
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector

@@ -19,8 +19,8 @@ import msgspec
 
 import steersman_servers
 from control.ca.files import PkiFolder
-from control.config import MemberConfig
-from control.identity import MASTERS
+from control.ca.identity import MASTERS
+from control.config.member import MemberConfig
 from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backupjob import STOP_S, Action, Report, Request

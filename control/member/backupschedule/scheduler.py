@@ -20,7 +20,7 @@ from control.api.cluster.backup_schedule import KEY, Status, changed, stored
 from control.api.cluster.members import Members
 from control.api.context import ApiContext
 from control.api.grpc.forwarding import LeaderClient
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.member.backupschedule import settings, timing
 from control.member.backupschedule.process import JobRunner
 from control.raft.interface import RaftStatus

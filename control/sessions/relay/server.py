@@ -8,7 +8,6 @@ from typing import Any
 
 import grpc.aio
 
-from control.rpc import StreamWriter, internal_error
 from control.sessions import relay_pb2
 from control.sessions.coordinator import Coordinator, ReferralError
 from control.sessions.feed import Feeds
@@ -16,6 +15,7 @@ from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
 from control.sessions.relay.batches import Batches
 from control.sessions.relay.proxies import ProxyChanges
+from control.transport.rpc import StreamWriter, internal_error
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 

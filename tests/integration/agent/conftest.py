@@ -18,14 +18,14 @@ from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.ca.files import PkiFolder, create_ca, create_member, create_user
+from control.ca.identity import Caller, member
 from control.ca.tokens import JoinTokens
-from control.identity import Caller, member
-from control.rpc import CallerResolver
 from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
 from control.store.local import LocalStore
+from control.transport.rpc import CallerResolver
 from node.agent import Agent
 from node.config import AgentConfig
 from node.controlplane.credentials import IdentityFile

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from control.dualstack import Ipv6Ranges
 from control.member import bootstrap
+from control.ranges.dualstack import Ipv6Ranges
 from steersman.types import Node, Pod
 from steersman_common.ipfamilies import family_of
 from tests.patience import until

@@ -15,8 +15,8 @@ from prometheus_client import CollectorRegistry
 
 from control.ca import files, node_keys
 from control.ca.certificates import server_names
+from control.ca.identity import holder_of
 from control.ca.users import UserRecords
-from control.identity import holder_of
 from control.member.certificate import ServingCertificate
 from control.member.pki import pki as pki_commands
 from control.store.interface import Cause, Delete, Txn

@@ -16,8 +16,8 @@ from control.api import kubeletaccess
 from control.api.authentication.authenticator import Authenticator
 from control.api.authentication.tokens import StaticTokens
 from control.api.authorization import ClusterAuthorizer
+from control.ca.identity import holder_of
 from control.ca.users import UserRecord, UserRecords
-from control.identity import holder_of
 from control.sessions.servingcertificates import CONTROL_PLANE_LABEL
 from node.kubeletapi import certificate, server
 from steersman.types import Node

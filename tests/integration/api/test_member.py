@@ -24,7 +24,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from control.ca import files
-from control.identity import MASTERS, Caller, SubjectCache, forwarded_metadata
+from control.ca.identity import MASTERS, Caller, SubjectCache, forwarded_metadata
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport, credentials

@@ -16,7 +16,7 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from control.api import forwarding_pb2
-from control.identity import NODE_PREFIX
+from control.ca.identity import NODE_PREFIX
 from control.sessions import relay_pb2
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2, encryption_pb2, node_pb2, objects_pb2, streams_pb2

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from control.ca import files
 from control.ca.service_account_keys import ServiceAccountKeys
-from control.config import OidcConfig
+from control.config.member import OidcConfig
 from steersman.clock import SystemClock
 from tests.integration.served import Cluster, Rest
 from tests.ports import free_ports

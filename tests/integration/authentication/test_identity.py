@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from control.identity import Caller
+from control.ca.identity import Caller
 from node.state.tokens import times
 from steersman import ApiError, AsyncClient
 from steersman.v1 import objects_pb2 as pb

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from control.ca import files
-from control.config import MemberConfig
+from control.config.member import MemberConfig
 from control.member.member import Member
 from steersman.clock import SystemClock, SystemEntropy
 from tests.patience import PATIENCE_S

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from control import dualstack
 from control.member import peerversions
+from control.ranges import dualstack
 from steersman import ApiError
 from tests.integration.served import Cluster
 from tests.patience import until

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.registry import REGISTRY, Resource
 from control.registry.schemas import Schema
 from control.store.local import LocalStore

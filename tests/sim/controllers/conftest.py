@@ -12,7 +12,7 @@ import pytest
 
 from control.autoscale.prometheus import Prometheus
 from control.simulation.cluster import SimulatedCluster
-from control.views import Pod
+from control.views.kinds import Pod
 
 TURNS = 40  # turns of the event loop in which a change surely went through store, watch and cache
 RETRY_S = 0.2  # delays below this are back-offs

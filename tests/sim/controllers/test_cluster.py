@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman import ApiError
 from steersman.types import Deployment, EndpointSlice, Event, Namespace, Node, ReplicaSet
 from steersman.v1 import objects_pb2 as pb

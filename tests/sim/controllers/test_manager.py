@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from control import identity
 from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
+from control.ca import identity
 from control.controllers.manager import ControllerManager
 from control.controllers.nodes import nodelifecycle
 from control.store.local import LocalStore

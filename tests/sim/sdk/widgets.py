@@ -5,8 +5,8 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from control import identity
 from control.api.local import LocalTransport
+from control.ca import identity
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from control.api.simulations import Start
-from control.identity import MASTERS, Caller
+from control.ca.identity import MASTERS, Caller
 from control.simulation.fresh import FreshSimulation
 from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient

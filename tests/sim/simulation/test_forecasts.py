@@ -16,7 +16,7 @@ import click
 import pytest
 
 from control.api.simulations import Start, chunks_of
-from control.identity import MASTERS, Caller
+from control.ca.identity import MASTERS, Caller
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.forecast import forecast
 from control.simulation.loop import SimulatedLoop

@@ -20,8 +20,8 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from control.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, member
-from control.rpc import CallerResolver
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, member
+from control.transport.rpc import CallerResolver
 from tests.sim.store.loop import SimLoop
 
 KEEPALIVE_MS = 1500.0  # a connection over a cut link is given up after that

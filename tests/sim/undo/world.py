@@ -17,7 +17,7 @@ import yaml
 
 from control.api.local import LocalTransport
 from control.api.simulations import Settings, Start, chunks_of
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.simulation.session import Simulation

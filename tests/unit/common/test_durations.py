@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.config import parse_seconds
+from control.config.member import parse_seconds
 from steersman_cli.framework.units import DURATION
 from steersman_common.durations import go_duration, parse_duration
 

@@ -4,9 +4,10 @@ import datetime as dt
 
 import pytest
 
-from control import registry, views
+from control import registry
 from control.admission.resourcequota import usage
 from control.scheduler.pod import pod_info
+from control.views import kinds as views
 from node.podspec.resources import pod_requests
 from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.nodes import describe_node

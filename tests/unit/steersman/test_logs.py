@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.duplex import refusal
+from control.transport.duplex import refusal
 from node.pods.state import ContainerLocal, Waiting
 from node.streams import RefusedError, log_attempt
 from steersman import ApiError, AsyncClient

@@ -6,5 +6,5 @@
     log          plain HTTP                connections the underlying transports
     pod_proxy_subresource, node_proxy_subresource      pods/proxy, services/proxy and nodes/proxy
 
-Each stream reaches the agent through a `control.duplex.Duplex`, as gRPC's streams do.
+Each stream reaches the agent through a `control.transport.duplex.Duplex`, as gRPC's streams do.
 """

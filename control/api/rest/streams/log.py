@@ -15,7 +15,7 @@ from aiohttp import WSCloseCode, web
 
 from control.api.rest.query import flag
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, while_open
-from control.duplex import BROKEN, Duplex, refusal
+from control.transport.duplex import BROKEN, Duplex, refusal
 from steersman.clock import parse_time
 from steersman.errors import ApiError, Cause, invalid, unavailable
 from steersman.v1.streams_pb2 import LogsRequest, StreamFrame

@@ -13,7 +13,7 @@ from control.api.authorization.kubelet import rights
 from control.api.context import ApiContext
 from control.api.requestinfo import Target
 from control.api.rest.streams.pod_proxy_subresource import split_name
-from control.duplex import BROKEN, Duplex, refusal
+from control.transport.duplex import BROKEN, Duplex, refusal
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import PageStart
 

@@ -22,7 +22,7 @@ from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from control.api.rest.streams.links import PAGE_MAX, with_prefix_encoded
 from control.api.rest.streams.upgrade import SWITCHING, join, upgrade_headers
 from control.api.tunnel import SERVICE_NAME, Connector, Pump
-from control.duplex import Duplex
+from control.transport.duplex import Duplex
 from steersman.client import AsyncClient
 from steersman.clock import Entropy
 from steersman.errors import bad_request, unavailable

@@ -30,7 +30,7 @@ from control.api.rest.streams.connections import (
     subprotocols,
 )
 from control.api.rest.streams.session import ByteStream, SpdySession, SpdyStream
-from control.duplex import BROKEN, Duplex
+from control.transport.duplex import BROKEN, Duplex
 from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import StreamFrame
 

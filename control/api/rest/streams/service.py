@@ -21,7 +21,7 @@ from control.api.rest.streams.node_proxy_subresource import page_start, require_
 from control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from control.api.rest.streams.portforward import serve_port_forward
 from control.api.webhooks.connect import admit, options_of
-from control.duplex import Duplex
+from control.transport.duplex import Duplex
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import AttachStart, DialStart, ExecStart, StreamFrame

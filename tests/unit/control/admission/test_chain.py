@@ -24,7 +24,7 @@ from control.admission import (
     podsecurity,
     sysctls,
 )
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.errors import ApiError
 

@@ -9,7 +9,7 @@ import pytest
 from control.admission import CREATE, DELETE, UPDATE, Config, Request, View, validate
 from control.admission import admit as admit_all
 from control.admission.noderestriction import admit
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.errors import ApiError
 from steersman_common.nodelabels import may_label

@@ -17,7 +17,7 @@ from control.admission.podsecuritystandards.policy import (
     read_config,
 )
 from control.admission.podsecuritystandards.standards import BASELINE, LATEST, RESTRICTED, violations
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 
 GOOD_SECURITY = {

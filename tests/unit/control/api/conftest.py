@@ -11,7 +11,7 @@ from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.api.simulations import UndoForecast
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy

@@ -11,7 +11,7 @@ from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.registry import REGISTRY
 from control.registry.versions import version_of
 from control.store.local import LocalStore

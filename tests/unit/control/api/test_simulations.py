@@ -9,7 +9,7 @@ import pytest
 
 from control.api.simulations import Settings, Simulations
 from control.api.simulationslots import TURN_S, SimulationSlots
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
 from tests.unit.control.api.conftest import ApiUnderTest
 

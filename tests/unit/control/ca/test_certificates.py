@@ -18,7 +18,7 @@ from control.ca.certificates import (
     needs_renewal,
     server_names,
 )
-from control.identity import NODES, SubjectCache
+from control.ca.identity import NODES, SubjectCache
 from steersman.clock import ManualClock
 
 

@@ -4,8 +4,8 @@ import datetime as dt
 from itertools import product
 
 from control.ca.certificates import CertificateAuthority
+from control.ca.identity import holder_of
 from control.ca.users import UserRecord
-from control.identity import holder_of
 from steersman.clock import ManualClock
 from tests.hostclock import HostClock
 

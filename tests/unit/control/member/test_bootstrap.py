@@ -12,7 +12,7 @@ from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
-from control.identity import member
+from control.ca.identity import member
 from control.member import bootstrap
 from control.store.local import LocalStore
 from steersman import AsyncClient

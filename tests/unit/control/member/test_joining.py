@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from control.config import ConfigError, MemberConfig
+from control.config.member import ConfigError, MemberConfig
 from control.member.joining import has_log, join, reason_to_wait
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2 as pb

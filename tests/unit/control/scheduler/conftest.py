@@ -7,7 +7,7 @@ import pytest
 
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman.types import Node
 
 

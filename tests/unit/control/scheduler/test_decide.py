@@ -11,7 +11,7 @@ from control.scheduler.decide import FilterCache, Profile, place, schedule
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import pod_info, pod_requests
 from control.scheduler.scores import inter_pod_affinity
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman.types import Node
 
 ZONE = "topology.kubernetes.io/zone"

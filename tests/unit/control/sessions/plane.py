@@ -13,7 +13,7 @@ from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
-from control.identity import member
+from control.ca.identity import member
 from control.sessions.coordinator import Coordinator
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats

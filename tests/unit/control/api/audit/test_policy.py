@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from control.api.audit.policy import METADATA, NONE, RECEIVED, REQUEST, REQUEST_RESPONSE, Attributes, read_policy
-from control.identity import Caller
+from control.ca.identity import Caller
 
 ANN = Caller("ann", frozenset(("dev", "system:authenticated")))
 

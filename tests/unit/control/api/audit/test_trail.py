@@ -11,7 +11,7 @@ import msgspec
 from control.api.audit import Attributes, Auditor, annotate, note_request, read_policy
 from control.api.audit.calls import CallLog
 from control.api.audit.messages import attributes_of
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.v1 import objects_pb2 as pb

@@ -6,7 +6,7 @@ import pytest
 
 from control.api.authentication.impersonation import impersonated, is_requested, parse_headers, required_access
 from control.api.authorization import Access
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError
 
 ALICE = Caller("alice", frozenset((AUTHENTICATED, "dev")), uid="1", extra={"k": ("v",)})

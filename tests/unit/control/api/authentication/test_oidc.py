@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from control.api.authentication.oidc import REFETCH_S, Oidc, OidcError, _Fetcher
 from control.ca.service_account_keys import ServiceAccountKeys
-from control.config import ConfigError, OidcConfig
+from control.config.member import ConfigError, OidcConfig
 from steersman.clock import ManualClock
 
 ISSUER = "https://login.example.org"

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from control.api.authentication.revocation import Revocations
+from control.ca.identity import Caller
 from control.ca.users import UserRecord, UserRecords
-from control.identity import Caller
 from steersman import ApiError
 
 

@@ -14,9 +14,9 @@ from control.api.authentication.service_accounts import Reference, ServiceAccoun
 from control.api.authentication.tokens import BootstrapTokens, StaticTokens, parse
 from control.ca import service_account_keys
 from control.ca.certificates import CertificateAuthority
+from control.ca.identity import AUTHENTICATED
 from control.ca.service_account_keys import ServiceAccountKeys, UnknownKeyError
 from control.ca.tokens import JoinTokens
-from control.identity import AUTHENTICATED
 from control.store.interface import Delete, Put, Txn
 from control.store.local import LocalStore
 from steersman import ApiError

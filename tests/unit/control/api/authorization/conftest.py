@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from control.registry.kinds.rbac import GROUP
 
 API = f"{GROUP}/v1"

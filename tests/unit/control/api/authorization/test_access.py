@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, forwarded_metadata, member
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller, forwarded_caller, forwarded_metadata, member
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
 

@@ -7,7 +7,7 @@ import pytest
 
 from control.api.authorization import Access
 from control.api.authorization.authorizer import ClusterAuthorizer
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb

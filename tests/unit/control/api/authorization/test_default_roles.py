@@ -6,9 +6,9 @@ import datetime as dt
 
 from control.api.authorization import Access, default_roles, reconcile
 from control.api.authorization.rules import allows
+from control.ca.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
 from control.controllers.auth import clusterroleaggregation
-from control.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
-from control.views import AggregationRule, ClusterRole
+from control.views.kinds import AggregationRule, ClusterRole
 from steersman.types.meta import LabelSelector, ObjectMeta
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)

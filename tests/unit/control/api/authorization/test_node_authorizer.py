@@ -8,7 +8,7 @@ import pytest
 
 from control.api.authorization import Access
 from control.api.authorization.node_authorizer import references
-from control.identity import AUTHENTICATED, NODES, Caller
+from control.ca.identity import AUTHENTICATED, NODES, Caller
 from steersman import ApiError
 
 AGENT = Caller("system:node:n1", frozenset((NODES, AUTHENTICATED)))

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from control.api.authorization import Access
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.store.interface import Put, Txn
 from control.store.watch import BUFFER_EVENTS
 from steersman import ApiError

@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 
-from control import dualstack, networkflags
 from control.api.cluster.pod_ranges import PodRangeHandlers
+from control.ca.identity import Caller
+from control.config import networkflags
 from control.controllers.network.addresspool import parse_pool
-from control.identity import Caller
+from control.ranges import dualstack
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import Ipv6Ranges
 from tests.unit.control.api.writes.test_allocation import node, with_network

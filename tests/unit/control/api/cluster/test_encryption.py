@@ -16,7 +16,7 @@ from control.api.cluster.encryption import (
     in_use,
 )
 from control.ca.certificates import CertificateError
-from control.identity import Caller, member
+from control.ca.identity import Caller, member
 from control.raft.interface import MemberStatus, RaftStatus
 from control.store.encryption import MAGIC, EncryptionKey, key_ids_on_disk
 from control.store.interface import Put, Txn

@@ -11,7 +11,7 @@ from control.api.cluster.members import PREFIX, MemberAddresses, Members
 from control.api.cluster.membership import MembershipHandlers, promotion_refusal, removal_refusal
 from control.api.context import ApiContext
 from control.api.leadership import Leadership
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.raft.interface import MembershipBusyError, MemberStatus, NotLeaderError, RaftStatus
 from control.store.local import LocalStore
 from steersman.clock import ManualClock, SeededEntropy

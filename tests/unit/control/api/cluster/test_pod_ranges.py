@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from control.api.cluster.pod_ranges import PodRangeHandlers
+from control.ca.identity import Caller
 from control.controllers.network.addresspool import parse_pool
-from control.identity import Caller
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import ListPodRangesRequest, PodRangeRequest
 from tests.unit.control.api.writes.test_allocation import node, with_network

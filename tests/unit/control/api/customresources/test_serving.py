@@ -16,7 +16,7 @@ from control.api.customresources.serving import CustomResources
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
-from control.identity import AUTHENTICATED, MASTERS, Caller
+from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.registry import REGISTRY
 from control.registry.custom.definitions import condition
 from control.store.local import LocalStore

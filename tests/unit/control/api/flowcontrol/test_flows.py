@@ -7,13 +7,13 @@ import asyncio
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
-from control import identity
 from control.api.context import ApiContext
 from control.api.flowcontrol import FlowControl, upkeep
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.api.requestinfo import request_info
+from control.ca import identity
 from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy

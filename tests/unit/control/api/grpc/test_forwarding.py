@@ -7,7 +7,7 @@ import pytest
 from control.api.grpc.forwarding import LeaderClient
 from control.api.grpc.forwarding_client import BrokenError
 from control.api.leadership import Leadership
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from control.raft.interface import LeaderState
 from steersman import ApiError
 from steersman.clock import SeededEntropy, SystemClock

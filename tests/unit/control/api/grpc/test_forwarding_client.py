@@ -14,7 +14,7 @@ import pytest
 from control.api.grpc import forwarding_client
 from control.api.grpc.forwarding_client import FULL_BATCH_SIZE, BrokenError, ForwardingClient
 from control.api.grpc.forwarding_server import ForwardingServicer
-from control.identity import AUTHENTICATED, MEMBERS, Caller
+from control.ca.identity import AUTHENTICATED, MEMBERS, Caller
 from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.errors import Cause

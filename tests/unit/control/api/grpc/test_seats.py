@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control import identity
 from control.api.flowcontrol import FlowControl
 from control.api.grpc.seats import seated
+from control.ca import identity
 from control.registry import REGISTRY
 from control.store.local import LocalStore
 from steersman.clock import ManualClock

@@ -8,7 +8,7 @@ import pytest
 
 from control.api.metrics import resource
 from control.autoscale.metrics_cache import MetricsCache
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman import ApiError
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb

@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.types import ConfigMap

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from control.api.reads import paging
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from tests.unit.control.api.conftest import ApiUnderTest

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from control.identity import AUTHENTICATED, Caller
+from control.ca.identity import AUTHENTICATED, Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from tests.unit.control.api.conftest import ApiUnderTest

@@ -1,7 +1,7 @@
 """The writes of one kubectl session name its first one, whatever the representation of its response."""
 
 from control.api.rest.kubectlsessions import KubectlSessions
-from control.identity import Caller
+from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
 ALICE, HEADERS = Caller("alice"), {"Kubectl-Session": "5f0c"}

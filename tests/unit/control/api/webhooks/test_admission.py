@@ -17,7 +17,7 @@ from control.api import audit
 from control.api.context import ApiContext
 from control.api.leadership import Leadership
 from control.api.webhooks.admission import WebhooksAndPolicies
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry import REGISTRY
 from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
 from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS

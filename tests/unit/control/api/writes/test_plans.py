@@ -7,7 +7,7 @@ import asyncio
 import msgspec
 import pytest
 
-from control.identity import identified
+from control.ca.identity import identified
 from control.store.interface import NoLeaderError, Put, Txn
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb

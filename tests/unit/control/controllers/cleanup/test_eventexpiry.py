@@ -5,7 +5,7 @@ import datetime as dt
 import pytest
 
 from control.controllers.cleanup.eventexpiry import EVENT_TTL_S, SLACK_S, View, reconcile
-from control.views import EventAge
+from control.views.kinds import EventAge
 
 NOW = dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC)
 

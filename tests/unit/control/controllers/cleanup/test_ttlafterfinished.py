@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from control.controllers.cleanup.ttlafterfinished import View, reconcile
-from control.views import Job
+from control.views.kinds import Job
 
 
 @pytest.mark.parametrize(

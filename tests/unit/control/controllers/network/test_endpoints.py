@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from control.controllers.network.endpoints import MANAGED_BY, TRUNCATED, View, reconcile
-from control.views import Endpoints
+from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import EndpointSlice, Service
 

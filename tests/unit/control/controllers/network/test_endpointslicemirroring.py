@@ -8,7 +8,7 @@ import pytest
 
 from control.controllers.network.endpoints import MANAGED_BY as OURS
 from control.controllers.network.endpointslicemirroring import LEADER_ANNOTATION, SKIP_LABEL, View, reconcile
-from control.views import Endpoints
+from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
 from steersman.types import EndpointSlice, Service
 

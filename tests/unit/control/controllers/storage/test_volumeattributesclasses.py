@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from control.controllers.storage.volumeattributesclasses import FINALIZER, View, reconcile
-from control.views import VolumeAttributesClass
+from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Patch
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}

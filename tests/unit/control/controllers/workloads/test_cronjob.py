@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from control.controllers.workloads.cronjob import MISSED_MAX, SCHEDULED, SLACK_S, View, job_document, reconcile
-from control.views import CronJob, Job
+from control.views.kinds import CronJob, Job
 from steersman._reconciliation.intents import Create, Delete, RecordEvent, UpdateStatus
 
 NOON = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)

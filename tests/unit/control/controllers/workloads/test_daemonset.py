@@ -9,7 +9,7 @@ import pytest
 from control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
 from control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
 from control.controllers.workloads.revisions import HASH_LABEL, revision_name
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman._reconciliation.intents import Create, Delete, UpdateStatus
 from steersman.types import Node
 

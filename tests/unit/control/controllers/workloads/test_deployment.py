@@ -7,7 +7,7 @@ import pytest
 
 from control.controllers.workloads import rollback, rollout
 from control.controllers.workloads.deployment import View, reconcile
-from control.views import Deployment, ReplicaSet
+from control.views.kinds import Deployment, ReplicaSet
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, UpdateStatus
 from steersman_common.annotations import ROLLBACK, ROLLED_BACK
 from tests.unit.control.sessions.plane import running_plane

@@ -10,7 +10,7 @@ from control.controllers.workloads import job_indexes
 from control.controllers.workloads import job_policies as policies
 from control.controllers.workloads.job import View, reconcile, waiting_for
 from control.controllers.workloads.job_pods import FAILURES, FINALIZER, INDEX, pod_document, surplus
-from control.views import Job, Pod
+from control.views.kinds import Job, Pod
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.clock import rfc3339
 

@@ -10,7 +10,7 @@ from control.autoscale.horizontal import History
 from control.autoscale.proposals import Measurement, Scale
 from control.autoscale.replicas import PodMetricsInfo, Sample
 from control.controllers.workloads.podautoscaler import View, metrics_info, reconcile
-from control.views import Pod
+from control.views.kinds import Pod
 from steersman._reconciliation.intents import Patch, RecordEvent, UpdateStatus
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 

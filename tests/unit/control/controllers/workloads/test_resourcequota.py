@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from control.controllers.workloads.resourcequota import View, reconcile
-from control.views import ResourceQuota
+from control.views.kinds import ResourceQuota
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from control.controllers.workloads import rollout
-from control.views import Deployment, ReplicaSet
+from control.views.kinds import Deployment, ReplicaSet
 
 
 @pytest.mark.parametrize(

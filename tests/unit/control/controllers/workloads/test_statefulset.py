@@ -9,7 +9,7 @@ import pytest
 
 from control.controllers.workloads.revisions import HASH_LABEL, revision_name
 from control.controllers.workloads.statefulset import View, reconcile
-from control.views import ControllerRevision
+from control.views.kinds import ControllerRevision
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.types.storage import PersistentVolumeClaim
 from tests.steps import at_most_calls

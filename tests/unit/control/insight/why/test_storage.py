@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control import views
+from control.views import kinds as views
 from steersman_common import localvolumes as local
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
 

@@ -10,7 +10,7 @@ from control.api.leadership import Leadership
 from control.api.requestinfo import Target
 from control.api.rest.streams.node_proxy_subresource import page_start, require_page
 from control.api.rest.streams.service import node_path
-from control.identity import Caller
+from control.ca.identity import Caller
 from control.registry.kinds.core import NODES
 from control.store.local import LocalStore
 from steersman import ApiError

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from ipaddress import IPv6Network
 from typing import Any, Final
 
-from control import dualstack
+from control.ranges import dualstack
 from steersman_common.ipfamilies import DNS_OFFSET, IPV4, IPV6, canonical, family_of
 
 IPV4_DEFAULTS: Final = {"cluster_cidr": "10.244.0.0/16", "service_cidr": "10.96.0.0/16", "dns_ip": "10.96.0.10"}

@@ -11,7 +11,7 @@ import grpc
 import grpc.aio
 import pytest
 
-from control import rpc
+from control.transport import rpc
 from steersman.clock import ManualClock
 from steersman.errors import DETAILS_KEY, ApiError, Cause, unavailable
 

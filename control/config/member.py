@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Final
 
 from control.autoscale.prometheus import ConfigurationError, read_configuration
+from control.config.profile import DEFAULT, PROFILES, Profile
 from control.controllers.network.addresspool import AddressPool, parse_pool
-from control.dualstack import Ipv6Ranges
 from control.ingress.acme.settings import AcmeSettings
-from control.profile import DEFAULT, PROFILES, Profile
+from control.ranges.dualstack import Ipv6Ranges
 from control.store.encryption import DEFAULT_RESOURCES
 from control.store.etcd import address as etcd_address
 from control.store.etcd.address import EtcdAddress, EtcdTls

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from control.views import EventAge
+from control.views.kinds import EventAge
 from steersman import Cache
 
 

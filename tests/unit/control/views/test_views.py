@@ -2,7 +2,7 @@
 
 import json
 
-from control.views import Pod
+from control.views.kinds import Pod
 
 
 def pod(name: str, image: str, **labels: str) -> Pod:

@@ -16,8 +16,8 @@ from weakref import WeakKeyDictionary
 
 import grpc.aio
 
-from control import bridged, metrics
-from control.identity import Caller, SubjectCache, forwarded_caller, from_auth_context
+from control.ca.identity import Caller, SubjectCache, forwarded_caller, from_auth_context
+from control.transport import bridged, metrics
 from steersman.clock import Clock
 from steersman.errors import DETAILS_KEY, ApiError
 

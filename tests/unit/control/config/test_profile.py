@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from control import admission
-from control.config import MemberConfig
+from control.config.member import MemberConfig
+from control.config.profile import HARDENED, PROFILES
 from control.member import startup
-from control.profile import HARDENED, PROFILES
 from control.registry import REGISTRY
 from lab import topology
 from steersman.errors import ApiError

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from control.duplex import Duplex
+from control.transport.duplex import Duplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.clock import Clock
 from steersman.v1.streams_pb2 import StreamFrame

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from control import features
+from control.api import features
 from steersman.errors import ApiError
 
 

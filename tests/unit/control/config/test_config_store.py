@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from control.config import ConfigError, MemberConfig
+from control.config.member import ConfigError, MemberConfig
 from control.store.etcd.address import EtcdAddress, EtcdTls
 
 ETCD = {

@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.pacing import PAUSE_S, PacedDuplex
+from control.transport.pacing import PAUSE_S, PacedDuplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame
 

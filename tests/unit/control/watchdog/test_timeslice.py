@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import asyncio
 
-from control.timeslice import SLICE_S, TimeSlice
+from control.watchdog.timeslice import SLICE_S, TimeSlice
 from steersman.clock import ManualClock
 
 

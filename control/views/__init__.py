@@ -1,0 +1,1 @@
+"""What the controllers and the scheduler see of the cluster."""
