@@ -156,6 +156,28 @@ class Member:
         self.store = backend(config, self._pki, clock, entropy, self.registry, self._cipher)
         ClusterMetrics(self.registry, self.store.raft.status)
         self.leadership = Leadership(config.name)
+        self.members = Members(self.store, lambda: self.store.raft.addresses, config.grpc_port)
+        self._link = LeaderClient(self.leadership, self.members.grpc_address, self._credentials, clock, entropy)
+        self.caller = identity.member(config.name)
+
+        self._build_api(credentials_clock)
+        self._build_authentication(credentials_clock)
+        self._build_administration()
+        self._build_extensions()
+        self._build_metrics()
+        self._build_sessions()
+        self._build_leader_tasks()
+        self._grpc: GrpcServer | None = None
+        self._bridged: BridgedServer | None = None
+        self._bootstrap: GrpcServer | None = None
+        self._forwarded: ForwardingServicer | None = None
+        self._rest: RestServer | None = None
+
+    # --- construction: each step uses only the steps before it ---
+
+    def _build_api(self, credentials_clock: Clock) -> None:
+        """Build the handlers of objects, with admission, audit and flow control, and the image registry."""
+        config, clock, entropy = self.config, self.clock, self.entropy
         network = ClusterNetwork(config.cluster_cidr, config.service_cidr, config.node_cidr_mask)
         admission_config = admission.Config(
             not_ready_seconds=config.not_ready_toleration_s,
@@ -182,11 +204,32 @@ class Member:
         )
         self.handlers = Handlers(self.context, settings)
         self._flows = FlowControl(self.store, clock, self.registry)
-        self.members = Members(self.store, lambda: self.store.raft.addresses, config.grpc_port)
-        self._link = LeaderClient(self.leadership, self.members.grpc_address, self._credentials, clock, entropy)
+        self._reports = Reports(self.context, settings, version=VERSION)
+        self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
+        self._images = ImageRegistry(
+            Contents(config.data_dir / "images", config.image_storage, clock, entropy),
+            ImageNames(self.store),
+            Peers(config.name, self.members, self._pki),
+            clock,
+            self.context.namespace_uid,
+            lambda: self.context.leadership.is_self,
+        )
+
+    def _build_authentication(self, credentials_clock: Clock) -> None:
+        config, clock, entropy = self.config, self.clock, self.entropy
         self._tokens = JoinTokens(self.store, clock, entropy)
         self._authentication = authentication(self.context, config, self._tokens, credentials_clock)
         access_reviews.register(self.context.virtuals, self.context.authorizer)
+        self._callers = CallerResolver(
+            of_token=self._authentication.authenticator.of_token,
+            acting=self._acting_as,
+            revocations=self._authentication.revocations,
+            unauthenticated=self._calls.unauthenticated if self._calls is not None else None,
+        )
+
+    def _build_administration(self) -> None:
+        """Build the handlers of membership, encryption, snapshots and backups."""
+        config, clock = self.config, self.clock
         self._cluster = ClusterHandlers(
             self.context,
             self.store.raft,
@@ -200,8 +243,6 @@ class Member:
         self._membership = MembershipHandlers(self.context, self.store.raft, self.members, self._etcd)
         self._encryption = EncryptionHandlers(self.context, self.store.raft)
         self._snapshots = SnapshotHandlers(self.context, self.store.raft, clock, version=VERSION, pki=self._pki)
-        self._reports = Reports(self.context, settings, version=VERSION)
-        self.caller = identity.member(config.name)
         self._scheduled_snapshots = backups.ScheduledSnapshots(
             config,
             lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller, history=False),
@@ -210,34 +251,28 @@ class Member:
         )
         backups.export_last_backup(self.store, self.registry)
         self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)
-        self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
+
+    def _build_extensions(self) -> None:
+        """Build what users extend the API with: webhooks, aggregated APIs, custom resources and policies."""
         client_certificate = self._pki.certificate, self._pki.key
         self._webhooks = WebhookClient(self.context, self._dial_pod, client_certificate)
         self._aggregation = Aggregation(self.context, self._webhooks)
-        self._images = ImageRegistry(
-            Contents(config.data_dir / "images", config.image_storage, clock, entropy),
-            ImageNames(self.store),
-            Peers(config.name, self.members, self._pki),
-            clock,
-            self.context.namespace_uid,
-            lambda: self.context.leadership.is_self,
-        )
         self._custom_resources = CustomResources(self.context, self._converter)
         self._policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, self._webhooks))
         self.context.dynamic_admission.append(self._policies)
-        self.heartbeats = Heartbeats(clock)
-        self._callers = callers = CallerResolver(
-            of_token=self._authentication.authenticator.of_token,
-            acting=self._acting_as,
-            revocations=self._authentication.revocations,
-            unauthenticated=self._calls.unauthenticated if self._calls is not None else None,
-        )
+
+    def _build_metrics(self) -> None:
+        config, clock = self.config, self.clock
         self._prometheus = prometheus_of(config.autoscaler_metrics)
         self.metrics_cache = MetricsCache(clock, resource.pod_labels(self.context), resource.pod_owners(self.context))
         self.registry.register(self.metrics_cache)
         resource.register(self.context, self.metrics_cache, self._ask_usage)
         self._state = Collector(self._stored, lambda: self.store.revision)
         self._targets = Targets(self._stored)
+
+    def _build_sessions(self) -> None:
+        config, clock, entropy = self.config, self.clock, self.entropy
+        self.heartbeats = Heartbeats(clock)
         access = StreamAccess(self.context, self._calls)
         self.sessions = SessionService(
             self.client,
@@ -262,7 +297,7 @@ class Member:
                 key_rotation_s=config.wireguard_key_rotation_s,
                 followers_from=config.follower_sessions_from,
             ),
-            callers,
+            self._callers,
         )
         self.sessions.issue_token = self._authentication.requests.for_pod
         self.sessions.take_samples = self.metrics_cache.take
@@ -274,8 +309,10 @@ class Member:
         )
         self.sessions.bootstrap.member_names = lambda: self.members.announced
         self.sessions.bootstrap.pki = PkiFolder(config.pki_dir)
+
+    def _build_leader_tasks(self) -> None:
         self._leader = LeaderTasks(
-            config=config,
+            config=self.config,
             context=self.context,
             store=self.store,
             handlers=self.handlers,
@@ -293,11 +330,6 @@ class Member:
             prometheus=self._prometheus,
             backup_schedule=self._backup_schedule.lead,
         )
-        self._grpc: GrpcServer | None = None
-        self._bridged: BridgedServer | None = None
-        self._bootstrap: GrpcServer | None = None
-        self._forwarded: ForwardingServicer | None = None
-        self._rest: RestServer | None = None
 
     def _acting_as(self, caller: Caller, metadata: Metadata) -> Caller:
         """The user that a gRPC call's metadata asks to impersonate, if any. Raises ApiError."""
