@@ -54,6 +54,7 @@ update-grub
 EMULATION_OPTIONS = (
     "norandmaps mitigations=off tsc=reliable clocksource=tsc init_on_alloc=0 transparent_hugepage=never nowatchdog"
     " no_timer_check cryptomgr.notests loglevel=4 systemd.show_status=1 systemd.default_device_timeout_sec=900"
+    " no5lvl noxsave clearcpuid=erms,smap"  # CPU features that are slower when emulated
 )
 EMULATION_FILES = {
     "etc/default/grub.d/90_emulation.cfg": f'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX {EMULATION_OPTIONS}"\n'
