@@ -290,6 +290,7 @@ class PodLoad(Struct, frozen=True):
     containers: dict[str, ContainerLoad] = {}  # running containers, by name
     failed_lookups: dict[str, int] | None = None  # counts by host name; None: not known
     node: NodeLoad = NodeLoad()
+    services: tuple[str, ...] = ()  # the host names of the Services that the pod has looked up
 
 
 Question = ListSockets | Resolve | Connect | FindRoute | SendRequest | CountBackends | MeasurePod | MeasureNode

@@ -1,4 +1,4 @@
-"""Remembers each client's last DNS responses, so that `steer why` can name the lookups that fail.
+"""Remembers each client's last DNS responses, so that `steer why` can name failing lookups and used Services.
 
 Recording only stores the response's first bytes. They are parsed when the agent asks, with a datagram that starts with
 `REPORT_PREFIX`. The server answers that datagram only if it comes from the server's own address, which no pod's network
@@ -8,8 +8,8 @@ has.
 from __future__ import annotations
 
 import socket
-from collections import deque
-from collections.abc import Sequence
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -27,11 +27,15 @@ REPORT_TIMEOUT_S: Final = 1.0
 
 
 class ReportRequest(msgspec.Struct, frozen=True):
-    """Asks for a client's failures in the last `seconds`. `searches` are the client's search domains."""
+    """Asks for a client's failures in the last `seconds`. `searches` are the client's search domains.
+
+    With `services`, it asks for the Services whose names resolved. An older server reports the failures anyway.
+    """
 
     client: str
     seconds: float
     searches: tuple[str, ...]
+    services: bool = False
 
 
 class RecentResponses:
@@ -49,13 +53,30 @@ class RecentResponses:
         responses.append((now, response[:QUESTION_END]))
 
     def report(self, datagram: bytes, now: float) -> bytes:
-        """Answer a request of `failed_lookups`."""
+        """Answer a request of `count_lookups`."""
         try:
             request = msgspec.json.decode(datagram.removeprefix(REPORT_PREFIX), type=ReportRequest)
         except ValueError:
             return b""
         recent = [response for time, response in self._clients.get(request.client, ()) if now - time < request.seconds]
-        return msgspec.json.encode(_failures(recent, request.searches))
+        return msgspec.json.encode(_services(recent) if request.services else _failures(recent, request.searches))
+
+
+def _lookups(responses: Sequence[bytes]) -> Iterator[tuple[str, int]]:
+    """Yield the name and the response code of each address lookup."""
+    for response in responses:
+        try:
+            question = DNSQuestion.parse(DNSBuffer(response[HEADER:]))
+        except DNSError:
+            continue
+        if question.qtype == A:
+            yield str(question.qname).lower().rstrip("."), response[3] & 0xF
+
+
+def _services(responses: Sequence[bytes]) -> dict[str, int]:
+    """Count the successful lookups of Services, by names of the form NAME.NAMESPACE.svc."""
+    names = (name.partition(".svc.") for name, rcode in _lookups(responses) if not rcode)
+    return dict(Counter(f"{name}.svc" for name, separator, _ in names if separator).most_common(MAX_NAMES))
 
 
 def _failures(responses: Sequence[bytes], searches: Sequence[str]) -> dict[str, int]:
@@ -64,14 +85,7 @@ def _failures(responses: Sequence[bytes], searches: Sequence[str]) -> dict[str, 
     A resolver tries each search domain in turn, so a failure does not count if another form of the name then succeeded.
     """
     failed: list[tuple[str, int]] = []
-    for response in responses:
-        try:
-            question = DNSQuestion.parse(DNSBuffer(response[HEADER:]))
-        except DNSError:
-            continue
-        if question.qtype != A:
-            continue
-        name, rcode = str(question.qname).lower().rstrip("."), response[3] & 0xF
+    for name, rcode in _lookups(responses):
         if rcode:
             failed.append((name, rcode))
         else:  # an earlier SERVFAIL for the same name still counts: the upstream server is flaky
@@ -91,7 +105,7 @@ def _forms(name: str, searches: Sequence[str]) -> set[str]:
     return {name, *(name.removesuffix(f".{domain}") for domain in searches)}
 
 
-def failed_lookups(server: tuple[str, int], request: ReportRequest) -> dict[str, int] | None:
+def count_lookups(server: tuple[str, int], request: ReportRequest) -> dict[str, int] | None:
     """Ask this host's DNS server. Returns None if it does not answer. Blocks."""
     try:
         with socket.socket(socket.AF_INET6 if ":" in server[0] else socket.AF_INET, socket.SOCK_DGRAM) as sock:

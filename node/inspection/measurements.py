@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from net.dns.failures import ReportRequest, failed_lookups
+from net.dns.failures import ReportRequest, count_lookups
 from node.inspection.names import DNS_PORT
 from node.metrics.host import Host
 from node.metrics.sampler import Sampler
@@ -46,6 +46,7 @@ class Meter:
         # Before the pod started, its address may have been another pod's.
         age_s = (self._clock.now() - parse_time(local.start_time)).total_seconds() if local.start_time else 0
         window_s = min(age_s, LOOKUP_WINDOW_S if containers else CRASH_LOOP_WINDOW_S)
-        request = ReportRequest(local.ip, window_s, tuple(searches))
-        lookups = None if pod.spec.host_network else failed_lookups((dns_ip, DNS_PORT), request)
-        return PodLoad(containers, lookups, self.node())
+        server, domains = (dns_ip, DNS_PORT), tuple(searches)
+        failed = None if pod.spec.host_network else count_lookups(server, ReportRequest(local.ip, window_s, domains))
+        used = None if failed is None else count_lookups(server, ReportRequest(local.ip, age_s, domains, services=True))
+        return PodLoad(containers, failed, self.node(), tuple(used or ()))

@@ -6,7 +6,7 @@ import socket
 import msgspec
 from dnslib import DNSRecord
 
-from net.dns.failures import REPORT_PREFIX, ReportRequest, failed_lookups
+from net.dns.failures import REPORT_PREFIX, ReportRequest, count_lookups
 from tests.patience import PATIENCE_S
 from tests.unit.net.dns.test_server import make_server
 
@@ -25,11 +25,11 @@ def look_up_and_ask(address):
                 pod.send(DNSRecord.question(candidate).pack())
                 if DNSRecord.parse(pod.recv(512)).rr:
                     break
-        assert failed_lookups(address, request) == {"wbe": 3, "db.other": 3}
+        assert count_lookups(address, request) == {"wbe": 3, "db.other": 3}
         pod.send(REPORT_PREFIX + msgspec.json.encode(request))
         assert b"wbe" not in pod.recv(512)
-    assert failed_lookups(address, request) == {"wbe": 3, "db.other": 3}
-    assert failed_lookups(address, ReportRequest(POD, 0, SEARCHES)) == {}
+    assert count_lookups(address, request) == {"wbe": 3, "db.other": 3}
+    assert count_lookups(address, ReportRequest(POD, 0, SEARCHES)) == {}
 
 
 async def test_only_the_host_learns_of_failures_and_search_domains_cause_none():
