@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import groups
+from tests.check import needs
 from tests.check.parts import ROOT
 from tests.patience import TEST_S
 
@@ -36,6 +37,14 @@ def pytest_collection() -> Iterator[None]:
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the groups
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     groups.arrange(items)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A test whose needs are missing never starts. If its file was asked for by name, that is an error."""
+    if missing := needs.missing(name for marker in item.iter_markers("needs") for name in marker.args):
+        if item.session.isinitpath(item.path):
+            pytest.fail(missing, pytrace=False)
+        pytest.skip(missing)
 
 
 @pytest.fixture(scope="session")

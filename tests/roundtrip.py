@@ -1,6 +1,6 @@
 """Reads objects as models and as views, writes them back, and checks that only the intended field changes.
 
-As a program (`scripts/check-round-trip`), it does that for every object in the given manifests.
+As a program (`scripts/round-trip`), it does that for every object in the given manifests.
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ for unit in steersman-control.service steersman-node.service steersman-clock.tim
 done
 # Envoy, the DNS server and the standby process outlive the agent.
 for cgroup in /sys/fs/cgroup /sys/fs/cgroup/systemd; do
+  # shellcheck disable=SC2038  # xargs gets process IDs, not file names
   find $cgroup/system.slice/steersman-node.service -name cgroup.procs -exec cat {} + 2>/dev/null | xargs -r kill -KILL || true
 done
 # Containers outlive containerd, which is needed to stop them.

@@ -1,4 +1,4 @@
-"""The `./check` command: runs all checks, selected parts or tests, or the tests that a change can break."""
+"""The `./check` command: runs the default checks, selected parts, tests or suites, or the tests that a change can break."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ import sys
 import time
 from collections import defaultdict
 from pathlib import Path
+from typing import NoReturn
 
-from tests.check import changed
+from tests.check import changed, needs, results
+from tests.check.markers import on_demand
 from tests.check.parts import LINT, NAMES, NEEDS_PRIVILEGES, PARTIAL, PARTS, ROOT, is_privileged
+from tests.check.suites import SUITES
 
 EPILOG = f"""\
-The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
+Without arguments, this runs the suite `default`.
+Its parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
 the others make network namespaces and containers, and need root. Without those privileges they are left out,
 and the exit code is {PARTIAL} if the rest passes.
 Up to three failed tests with real servers are run once more, alone. If they pass then, they are reported as flaky.
@@ -27,17 +31,34 @@ def main() -> None:
     os.chdir(ROOT)
     parser = argparse.ArgumentParser(
         prog="./check",
-        description="Install what is missing, and check formatting, lint, types, the import contract, and all tests.",
+        description="Install what is missing, and check formatting, lint, types, the import contract, and the tests.",
         epilog=EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
-        "what", nargs="*", metavar="PART|PATH", help="only these parts, or tests: tests/unit/net, FILE::TEST"
+        "what",
+        nargs="*",
+        metavar="SUITE|PART|PATH",
+        help="only these suites, parts, or tests: tests/unit/net, FILE::TEST",
     )
-    parser.add_argument(
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
         "--changed", action="store_true", help="only what the files changed since main can break, by their imports"
     )
+    mode.add_argument("--list", action="store_true", help="show the suites, with their needs, durations and results")
+    mode.add_argument("--all", action="store_true", help="run every suite; this takes many hours")
+    parser.add_argument("--resume", action="store_true", help="skip the steps of suites that passed on the same files")
     options = parser.parse_args()
+    if options.list:
+        print(listing())
+        return
+    if suites := [*SUITES] if options.all else [word for word in options.what if word in SUITES]:
+        if options.changed or options.what != ([] if options.all else suites):
+            parser.error("choose one of: --all, some suites, or some parts and paths with or without --changed")
+        machine = any("root" in SUITES[name].all_needs() for name in suites) and is_privileged()
+        set_up_and_run("ondemand", [*suites, *(["--resume"] if options.resume else [])], machine=machine)
+    if options.resume:
+        parser.error("--resume needs --all or a suite")
     try:
         selection = chosen(options.what)
         if options.changed:
@@ -52,14 +73,35 @@ def main() -> None:
         if not selection:
             parser.error(f"{', '.join(left_out)}: {NEEDS_PRIVILEGES}")
         print(f"\033[1m==>\033[0m leaving out {', '.join(left_out)}: {NEEDS_PRIVILEGES}", flush=True)
+    words = [f"{name}={target}" for name, targets in selection.items() for target in targets or ("",)]
+    set_up_and_run("plan", [*words, *left_out], machine=bool(root_parts))
+
+
+def set_up_and_run(module: str, words: list[str], *, machine: bool) -> NoReturn:
+    """Install what is missing, with Debian's packages if `machine`, and continue in a module of this package."""
     began = time.monotonic()
-    if subprocess.run(["scripts/setup", "--dev" if root_parts else "--python"], check=False).returncode:
+    if subprocess.run(["scripts/setup", "--dev" if machine else "--python"], check=False).returncode:
         sys.exit("check: the set-up failed, so nothing was checked. Fix the error above and run ./check again.")
     print(f"\033[1m==>\033[0m installed after {time.monotonic() - began:.0f} s", flush=True)
     # Continue with the virtual environment's Python, which has the installed packages.
     python = ".venv/bin/python"
-    words = [f"{name}={target}" for name, targets in selection.items() for target in targets or ("",)]
-    os.execv(python, [python, "-m", "tests.check.plan", *words, *left_out])
+    os.execv(python, [python, "-m", f"tests.check.{module}", *words])
+
+
+def listing() -> str:
+    """Return the table of suites, and how to get the needs that this machine lacks."""
+    rows = [("SUITE", "NEEDS", "DURATION", "LAST RESULT", "TESTS")]
+    for name, suite in SUITES.items():
+        last = results.load().get(name)
+        duration = f"{last.seconds / 60:.1f} min here" if last and last.outcome == results.PASSED else suite.duration
+        result = f"{last.outcome} at {last.revision}" if last else "-"
+        rows.append((name, ",".join(suite.all_needs()) or "-", duration, result, suite.about))
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    names = sorted({name for suite in SUITES.values() for name in suite.all_needs()})
+    lines += ["", f"The parts of default also run alone: {', '.join(NAMES)}."]
+    lines += [f"Missing here: {name}: {needs.NEEDS[name].remedy}" for name in names if not needs.is_met(name)]
+    return "\n".join(lines)
 
 
 def chosen(words: list[str]) -> dict[str, list[str]]:
@@ -75,7 +117,7 @@ def chosen(words: list[str]) -> dict[str, list[str]]:
             continue
         path = Path(word.split("::")[0])
         if not path.exists():
-            raise ValueError(f"{word!r} is neither a part ({', '.join(NAMES)}) nor a path of tests")
+            raise ValueError(f"{word!r} is not a part ({', '.join(NAMES)}), a suite (see --list) or a path")
         segments = path.resolve().relative_to(ROOT).parts if path.resolve().is_relative_to(ROOT) else ()
         if segments == ("tests",):
             for name, part in PARTS.items():
@@ -89,6 +131,7 @@ def chosen(words: list[str]) -> dict[str, list[str]]:
 
 def narrowed(selection: dict[str, list[str]], tests: list[str]) -> dict[str, list[str]]:
     """Restrict a selection to these test files. Lint is quick, so it is never restricted."""
+    tests = [test for test in tests if test not in on_demand()]
     remaining = {LINT: selection[LINT]} if LINT in selection else {}
     for name, targets in selection.items():
         if name != LINT:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Set
 from functools import cache
 from pathlib import Path, PurePosixPath
 
-from tests.check.parts import ROOT
+from tests.check.parts import ROOT, source_files
 
 # In a string literal, these words usually do not refer to the directory.
 PACKAGES = {"cli", "common", "control", "node", "net", "lab", "installer", "sdk", "tests"}
@@ -100,13 +100,7 @@ def _files(names: set[str], python: Set[str]) -> set[str]:
 @cache
 def _sources(root: Path) -> dict[str, tuple[set[str], set[str]]]:
     """Return the imports and string literals of each Python file. A literal may name a module to run."""
-    listed = subprocess.run(
-        ["git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.py"],
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    return {path: _read(root / path, path) for path in listed.stdout.splitlines() if (root / path).exists()}
+    return {path: _read(root / path, path) for path in source_files("*.py", root=root)}
 
 
 def _read(file: Path, path: str) -> tuple[set[str], set[str]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,13 +20,21 @@ def is_privileged() -> bool:
     return os.geteuid() == 0 and subprocess.run(probe, cwd=ROOT, check=False).returncode == 0
 
 
+def source_files(*patterns: str, root: Path = ROOT) -> list[str]:
+    """Return the files that .gitignore does not exclude. This works in an archive or another user's clone too."""
+    with tempfile.TemporaryDirectory() as empty:
+        subprocess.run(["git", "init", "--quiet", "--bare", empty], check=True)
+        command = ["git", f"--git-dir={empty}", "--work-tree=.", "ls-files", "-z", "--others", "--exclude-standard"]
+        files = subprocess.check_output([*command, *patterns], cwd=root, text=True).split("\0")
+    return [file for file in files if (root / file).is_file()]
+
+
 @dataclass(frozen=True, slots=True)
 class Part:
     """The tests of one directory.
 
     Attributes:
         machine: the tests create network namespaces and containers, so they need root and Debian's packages.
-        usual: the default target, relative to `tests/NAME`.
         options: options for pytest.
         spread: options for pytest-xdist. Without them, the tests run in one process.
         labs: the tests start labs. All such parts share one pytest run with one queue, so that its workers finish at
@@ -34,14 +43,13 @@ class Part:
 
     name: str
     machine: bool = False
-    usual: str = ""
     options: tuple[str, ...] = ()
     spread: tuple[str, ...] = ()
     labs: bool = False
 
     @property
     def targets(self) -> tuple[str, ...]:
-        return (f"tests/{self.name}/{self.usual}".rstrip("/"),)
+        return (f"tests/{self.name}",)
 
 
 # One event loop for all tests of a process: gRPC's poller outlives loops, and has been seen to crash on one that was closed.
@@ -59,11 +67,10 @@ PARTS = {
     for part in (
         Part("unit", spread=(f"-n{CORES // 2}", "--dist=worksteal") if CORES > 3 else ()),
         Part("sim"),
-        Part("integration", True, "", ONE_LOOP, ONE_QUEUE),
-        # The other plays take half an hour: scripts/check-ansible.
-        Part("provisioning", True, "test_site.py", ONE_LOOP, ONE_QUEUE, labs=True),
-        Part("e2e", True, "", ONE_LOOP, ONE_QUEUE, labs=True),
-        Part("kubectl", True, "", ONE_LOOP, ONE_QUEUE, labs=True),
+        Part("integration", True, ONE_LOOP, ONE_QUEUE),
+        Part("provisioning", True, ONE_LOOP, ONE_QUEUE, labs=True),
+        Part("e2e", True, ONE_LOOP, ONE_QUEUE, labs=True),
+        Part("kubectl", True, ONE_LOOP, ONE_QUEUE, labs=True),
     )
 }
 NAMES = (LINT, *PARTS)

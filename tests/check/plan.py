@@ -8,6 +8,7 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
+from tests.check.markers import on_demand
 from tests.check.parts import LINT, NEEDS_PRIVILEGES, PARTIAL, PARTS
 from tests.check.runs import Run, pytest, together
 from tests.patience import GAUGE, RETRY
@@ -45,6 +46,8 @@ LINTERS = {
         *CLIENT,
     ),
     "import contract": ("lint-imports", "--no-logo"),
+    "shell and JavaScript": ("python", "-m", "tests.check.languages"),
+    "test layout": ("python", "-m", "tests.check.layout"),
     "site": ("mkdocs", "build"),  # --quiet would also let broken links pass
 }
 # The parts of a stage run in parallel. Labs have a separate stage, because even a waiting lab uses CPU time.
@@ -90,9 +93,14 @@ def planned(selection: dict[str, list[str]]) -> list[Run]:
             parts_by_run["labs" if PARTS[name].labs else name].append(name)
     for run, names in parts_by_run.items():
         part, targets = PARTS[names[0]], [target for name in names for target in selection[name]]
-        command = pytest(*targets, *part.options, *part.spread)
+        command = pytest(*targets, *ignored(), *part.options, *part.spread)
         runs.append(Run(run, command, FOLDER, fenced=part.machine, options=part.options, may_retry=part.machine))
     return runs
+
+
+def ignored() -> list[str]:
+    """Return the options that leave out the modules of other suites. pytest still runs a module that is a target."""
+    return [f"--ignore={file}" for file in on_demand()]
 
 
 def retry(runs: list[Run]) -> list[Run]:

@@ -43,6 +43,7 @@ class Run:
 
     Attributes:
         fenced: run as root, in new PID and mount namespaces.
+        script: keep root's capabilities, and let the process clean up when the check is killed.
         options: the pytest options that a retry needs too.
         may_retry: the tests use real servers, so they can fail on a busy machine.
     """
@@ -51,6 +52,7 @@ class Run:
     command: tuple[str, ...]
     folder: Path
     fenced: bool = False
+    script: bool = False
     options: tuple[str, ...] = ()
     may_retry: bool = False
     environment: dict[str, str] = field(default_factory=dict)
@@ -77,6 +79,8 @@ class Run:
             return (*ENDS_WITH_PARENT, *FENCE)
         if not shutil.which("setpriv"):  # these runs need nothing but Python
             return ()
+        if self.script:
+            return ("setpriv", "--pdeathsig", "TERM")
         return (*ENDS_WITH_PARENT, UNPRIVILEGED) if is_privileged() else ENDS_WITH_PARENT
 
     def start(self) -> None:
@@ -90,10 +94,10 @@ class Run:
                 stderr=log,
                 env={
                     **os.environ,
-                    **self.environment,
                     "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
                     "PYTHONDONTWRITEBYTECODE": "",  # cached bytecode speeds up every later process
                     "COLUMNS": "150",
+                    **self.environment,
                     OUTCOMES: str(self._outcomes),
                 },
             )

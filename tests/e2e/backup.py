@@ -1,16 +1,4 @@
-"""A cluster that runs PostgreSQL is backed up to S3 while it writes, destroyed, and restored on new hosts.
-
-    scripts/check-backup
-
-It also runs `backupcases`.
-
-The S3 server (MinIO) and the SSH server listen on loopback. `minio` and `sshd` must be on the PATH. conda-forge has them:
-
-    micromamba create -p /var/tmp/tools -c conda-forge minio-server openssh
-    PATH=$PATH:/var/tmp/tools/bin scripts/check-backup
-
-The image is made of this machine's PostgreSQL, from Debian's package `postgresql`.
-"""
+"""PostgreSQL with data to back up, and S3 and SFTP servers on loopback. The image is made of Debian's `postgresql`."""
 
 from __future__ import annotations
 
@@ -19,8 +7,6 @@ import os
 import shutil
 import socket
 import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -30,8 +16,7 @@ from lab import cluster, images
 from lab.drill.applications import stateful_set
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
-from tests.e2e import backupcases
-from tests.e2e.raised import Document, Lab, eventually, own_topology
+from tests.e2e.raised import Document, Lab, eventually
 from tests.ports import free_ports
 
 IMAGE, NAMESPACE, POD = "postgres:local", "shop", "db-0"
@@ -202,49 +187,3 @@ def fill_and_back_up(lab: Lab) -> tuple[str, int]:
     assert second["addedBytes"] < first["addedBytes"] / 2
     assert backup(lab, "prune", "--keep", "1")["deleted"] == [first["id"]]
     return sql(lab, CONTENTS), transfers
-
-
-def main() -> int:
-    if missing := [program for program in ("restic", "minio", "sshd") if not shutil.which(program)]:
-        sys.exit(f"not on the PATH: {', '.join(missing)}\n{__doc__}")
-    os.environ["STEERSMAN_OFFLINE"] = "1"
-    with tempfile.TemporaryDirectory(prefix="steersman-backup-", dir="/var/tmp") as name, s3(Path(name)) as variables:
-        directory = Path(name)
-        os.environ.update(variables, RESTIC_PASSWORD="only a test", RESTIC_CACHE_DIR=str(directory / "cache"))
-        lab = Lab(own_topology("b", 1, 2), directory / "config.yaml")
-        try:
-            lab.up()
-            lab.steer("cordon", "node-1")  # so the data is on node-2, which the new cluster will not have
-            contents, transfers = fill_and_back_up(lab)
-            lab.steer("uncordon", "node-1")
-            lab.steer("delete", "namespace", NAMESPACE, "--wait=false")
-            backupcases.run(lab, directory)
-        finally:
-            lab.down()
-        shutil.rmtree(directory / "cache")
-        say("the cluster is destroyed")
-
-        lab = Lab(own_topology("r", 1, 1), directory / "config.yaml")
-        assert backup(lab, "verify")["damaged"] == []
-        backup(lab, "restore", "--control-plane", str(directory / "restored"))
-        try:
-            lab.up("--restore", str(directory / "restored"))
-            assert "missing" in lab.steer("image", "list")
-            lab.steer("uncordon", "node-1")
-            lab.steer("delete", "node", "node-2")
-            say("\n".join(backup(lab, "restore", "--all")["restored"]))
-            assert "missing" not in lab.steer("image", "list")
-            check_rows(lab, contents, transfers, "restored from S3 on new hosts")
-
-            with sftp(directory) as flags:
-                backup(lab, "create", *flags)
-                lab.steer("delete", "namespace", NAMESPACE, "--timeout", "10m")
-                backup(lab, "restore", "--namespace", NAMESPACE, *flags)
-            check_rows(lab, contents, transfers, "namespace restored over SFTP")
-        finally:
-            lab.down()
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,4 +1,4 @@
-"""`steer drill` on provisioned hosts, through SSH. Run by scripts/check-ansible."""
+"""`steer drill` on provisioned hosts, through SSH."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from lab.commands.drill import FAULTS
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import ROOT, Site
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
 HOSTS = (3, 2)
 DATA = "/var/lib/steersman/control"
 TRACES = (

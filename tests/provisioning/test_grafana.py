@@ -1,4 +1,4 @@
-"""The role `monitoring` installs Grafana from a package repository, here a stand-in. Run by scripts/check-ansible."""
+"""The role `monitoring` installs Grafana from a package repository, here a stand-in."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import PLAY_S, Site
 
-pytestmark = pytest.mark.timeout(3 * PLAY_S)
+pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3 * PLAY_S)]
 HOSTS = (1, 1)
 REPOSITORY = "http://127.0.0.1:8099"
 # The server answers /api/health with the password that it was given, and creates its database as Grafana does.

@@ -1,4 +1,4 @@
-"""A cluster on bare hosts without Ansible, from `steer cluster init` to `uninstall`. Run by scripts/check-cluster.
+"""A cluster on bare hosts without Ansible, from `steer cluster init` to `uninstall`.
 
 The tests follow each other.
 """
@@ -26,7 +26,7 @@ from tests.kubectl.versions import UNPACKED
 from tests.provisioning.plays import COMMAND_S, PLAY_S, RELEASE, ROOT, WEBSITE, Site, another_release
 from tests.world.pebble import Pebble, pebble
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.suite("cluster"), pytest.mark.timeout(3600)]
 HOSTS = (3, 1)
 STEER = "/opt/package/bin/steer"
 API_ADDRESS = str(SEGMENT[99])

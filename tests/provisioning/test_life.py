@@ -1,6 +1,4 @@
-"""The life of a provisioned cluster: upgraded under load, grown, shrunk, given new certificates, put back to a backup.
-Run by scripts/check-ansible.
-"""
+"""The life of a provisioned cluster: upgraded under load, grown, shrunk, given new certificates, put back to a backup."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from steersman.clock import SystemClock
 from tests.patience import PATIENCE_S
 from tests.provisioning.plays import ROOT, Site, another_release
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
 HOSTS = (3, 3)
 PORT = 30080
 

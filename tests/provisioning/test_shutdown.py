@@ -1,4 +1,4 @@
-"""Graceful node shutdown with a host's own systemd, D-Bus and logind. Run by scripts/check-ansible."""
+"""Graceful node shutdown with a host's own systemd, D-Bus and logind."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.e2e.raised import eventually
 from tests.patience import PATIENCE_S
 from tests.provisioning.plays import Site
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
 HOSTS = (1, 1)
 LOG = "/var/lib/steersman/stops/log"
 HARMLESS_POWER_OFF = f"""

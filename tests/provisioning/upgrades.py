@@ -3,9 +3,9 @@
 A step fails if a request fails, a write is lost or a container restarts. Each release is built once from Git's history,
 with its own scripts, in build/released. To investigate a failure, keep the hosts and repeat single steps:
 
-    scripts/check-upgrade --from 0.3.0 --keep
-    scripts/check-upgrade --from 0.3.0 upgrade rollback
-    scripts/check-upgrade --from 0.3.0 shell down
+    python -m tests.provisioning.upgrades --from 0.3.0 --keep
+    python -m tests.provisioning.upgrades --from 0.3.0 upgrade rollback
+    python -m tests.provisioning.upgrades --from 0.3.0 shell down
 """
 
 from __future__ import annotations

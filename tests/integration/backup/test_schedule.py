@@ -1,4 +1,4 @@
-"""A real member runs a backup schedule with restic. Volumes, several members, S3 and SFTP: tests/e2e/backupschedule.py."""
+"""A real member runs a backup schedule with restic. Volumes, several members, S3 and SFTP: tests/e2e/test_backup_schedule.py."""
 
 from __future__ import annotations
 

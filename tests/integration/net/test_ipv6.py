@@ -1,4 +1,4 @@
-"""IPv6 between real namespaces, in dual-stack and IPv6-only clusters. `ipv6.py` has more cases, run on demand."""
+"""IPv6 between real namespaces, in dual-stack and IPv6-only clusters. test_ipv6_faults.py has more cases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which of a member's ports get a rule. tests/provisioning/hostnetworks.py runs the real firewalls."""
+"""Which of a member's ports get a rule. tests/provisioning/test_host_networks.py runs the real firewalls."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Key rotation, with a table of handshakes in place of the kernel. tests/integration/net/guest.py uses the real one."""
+"""Key rotation, with a table of handshakes in place of the kernel. tests/integration/net/test_guest.py uses the real one."""
 
 from __future__ import annotations
 

@@ -17,6 +17,7 @@ eventually() {
   [ -z "$output" ] || echo "$output"
 }
 # Print the services whose containers have this status.
+# shellcheck disable=SC2046  # one argument for each word
 services() { echo "$1:" $(compose ps --all --status "$1" --services | sort); }
 has_status() { services "$2" | grep -qw "$1"; }
 # Print whether a service can fetch a page from a host.

@@ -1,7 +1,4 @@
-"""The CA of a lab with three members is rotated under a steady writer and mesh traffic.
-
-It restarts nine members, so it is not part of the whole check. Run it with `./check tests/e2e/carotation.py`.
-"""
+"""The CA of a lab with three members is rotated under a steady writer and mesh traffic."""
 
 from __future__ import annotations
 
@@ -22,7 +19,7 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.patience import PATIENCE_S
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.suite("certificates"), pytest.mark.timeout(1800)]
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 

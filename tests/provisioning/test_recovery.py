@@ -1,7 +1,4 @@
-"""`steer cluster recover --apply` and `steer cluster restore` on bare hosts. The tests follow each other.
-
-They run on demand: `pytest tests/provisioning/recovery.py`.
-"""
+"""`steer cluster recover --apply` and `steer cluster restore` on bare hosts. The tests follow each other."""
 
 from __future__ import annotations
 
@@ -20,6 +17,7 @@ from tests.provisioning.test_init import STEER, TRACES, everywhere, fails, give,
 from tests.restic import create_repository
 
 pytestmark = [
+    pytest.mark.suite("recovery"),
     pytest.mark.timeout(3600),
     pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True),
     pytest.mark.usefixtures("cluster"),

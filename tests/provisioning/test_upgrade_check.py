@@ -1,7 +1,4 @@
-"""The upgrade checks against a real cluster of version 0.2.0, installed by its own playbook. Runs on demand, as root:
-
-pytest tests/provisioning/upgrade_check.py
-"""
+"""The upgrade checks against a real cluster of version 0.2.0, installed by its own playbook."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from tests.provisioning.upgrades import ARCHIVE, released
 from tests.unit.installer.test_upgradecheck import CASES, UNAFFECTED
 
 HOSTS = (1, 1)
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.suite("upgrade"), pytest.mark.needs("history"), pytest.mark.timeout(1800)]
 GROUPS = {
     "apps/v1": ("Deployment",),
     "batch/v1": ("CronJob",),

@@ -1,4 +1,4 @@
-"""The real firewalld, ufw, NetworkManager and systemd-networkd on bare hosts: ./check tests/provisioning/hostnetworks.py
+"""The real firewalld, ufw, NetworkManager and systemd-networkd on bare hosts.
 
 The first host has firewalld and NetworkManager, like Fedora Server. The second has ufw and networkd, like Ubuntu.
 IPv6-only hosts get their default route from router advertisements, which these network managers handle themselves.
@@ -24,7 +24,11 @@ from tests.e2e.raised import eventually
 from tests.provisioning.plays import RELEASE, ROOT, Site
 from tests.provisioning.test_init import STEER, everywhere, give, join, steer
 
-pytestmark = [pytest.mark.timeout(1800), pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True)]
+pytestmark = [
+    pytest.mark.suite("host-networks"),
+    pytest.mark.timeout(1800),
+    pytest.mark.parametrize("site", ["ipv4", "ipv6"], indirect=True),
+]
 HOSTS = (1, 1)  # both become control hosts
 PACKAGES = ("firewalld", "network-manager", "ufw")
 WITHOUT_UDEV = "mount -o remount,bind,ro /sys"  # otherwise the network managers wait for udev

@@ -1,4 +1,4 @@
-"""Dual-stack and IPv6-only labs, and an IPv4 lab that becomes dual stack. Run on demand."""
+"""Dual-stack and IPv6-only labs, and an IPv4 lab that becomes dual stack."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from steersman_common import mesh
 from steersman_common.ipfamilies import host_port
 from tests.e2e import labs, test_mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
+
+pytestmark = pytest.mark.suite("ipv6")
 
 NAMESPACE = "default"
 

@@ -1,4 +1,4 @@
-"""More IPv6 cases between real namespaces: firewalls, failover, drift and unusual hosts. Run on demand."""
+"""More IPv6 cases between real namespaces: firewalls, failover, drift and unusual hosts."""
 
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ from tests.integration.net.test_firewall import is_blocked, is_healthy, make_rea
 from tests.integration.net.test_ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.test_networkpolicies import Cluster
 from tests.patience import PATIENCE_S, until
+
+pytestmark = pytest.mark.suite("ipv6")
 
 __all__ = ["client", "ip_family"]
 

@@ -1,4 +1,4 @@
-"""Backups of real volumes under faults, and Compose after a restore. Run on demand: ./check tests/e2e/backupfaults.py"""
+"""Backups of real volumes under faults, and Compose after a restore."""
 
 from __future__ import annotations
 
@@ -19,6 +19,8 @@ from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.test_backup import database, repository_flags, scale, start_database
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
+
+pytestmark = pytest.mark.suite("interruptions")
 
 
 @pytest.fixture(scope="module")

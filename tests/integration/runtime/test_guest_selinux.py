@@ -13,6 +13,8 @@ import pytest
 from node.runtime.interface import Mount, RuntimeFailure, Security
 from node.runtime.oci import selinux
 
+pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+
 CATEGORIES = [f"c{number}" for number in range(selinux.CATEGORIES)]
 HOST = "(system_u system_r kernel_t ((s0) (s0)))"
 FILES = "(system_u object_r file_t ((s0) (s0)))"

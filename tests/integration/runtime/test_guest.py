@@ -9,6 +9,8 @@ from node.metrics.host import Host
 from node.runtime.interface import Resources, RuntimeFailure
 from node.runtime.oci.cgroups import container_path
 
+pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+
 
 def test_the_host_check_reports_the_missing_controller():
     machine = system.read()

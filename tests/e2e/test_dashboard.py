@@ -1,7 +1,4 @@
-"""The dashboard in a browser, with real applications: fixes, graphs, everyday actions and accessibility.
-
-These tests take a few minutes, so they are not part of the whole check. Run them with `./check tests/e2e/dashboard.py`.
-"""
+"""The dashboard in a browser, with real applications: fixes, graphs, everyday actions and accessibility."""
 
 from __future__ import annotations
 
@@ -16,6 +13,8 @@ from playwright.sync_api import Page
 
 from tests.browser import AXE, SERIOUS_VIOLATIONS, new_page, steer_ui
 from tests.e2e.raised import BUSYBOX, ROOT, Document, Lab, deployment, eventually, pod, service
+
+pytestmark = pytest.mark.suite("dashboard")
 
 SERVE = "mkdir -p /www; echo hello >/www/index.html; exec httpd -f -p 8080 -h /www"
 

@@ -1,8 +1,6 @@
 """Scheduled backups in a lab: a killed leader, a restore on new hosts, S3, SFTP, and a cluster that was switched off.
 
-    ./check tests/e2e/backupschedule.py
-
-It needs `minio` and `sshd` on the PATH, as tests/e2e/backup.py describes. The tests follow each other.
+The tests follow each other.
 """
 
 from __future__ import annotations
@@ -23,7 +21,7 @@ from tests.e2e.backup import s3, sftp
 from tests.e2e.raised import Document, Lab, eventually, own_topology
 from tests.e2e.test_backup import HOOK, database
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd"), pytest.mark.timeout(1800)]
 SET = ("backup", "schedule", "set", "@yearly", "--keep", "1")
 
 

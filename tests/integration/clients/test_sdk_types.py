@@ -1,10 +1,14 @@
-"""What `mypy --strict` says about programs that use the SDK. This runs on demand."""
+"""What `mypy --strict` says about programs that use the SDK."""
 
 import subprocess
 import sys
 
+import pytest
+
 from tests.manual import ROOT, blocks
 from tests.sdkexamples import EXAMPLES, example_under
+
+pytestmark = pytest.mark.suite("clients")
 
 # An unused `type: ignore` is an error, so each one asserts that mypy finds the mistake.
 INFERENCE = """

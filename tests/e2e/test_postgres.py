@@ -1,21 +1,22 @@
 """The database of examples/postgres loses its primary's host, and no row that it had acknowledged.
 
-    scripts/check-postgres
-
 The images are built as the example's README says, of Debian's packages.
 """
 
 from __future__ import annotations
 
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
+import pytest
+
 from steersman.types import Pod
 from steersman_cli.machine import debian
 from tests.e2e.raised import ROOT, Lab, eventually, own_topology, pod
+
+pytestmark = [pytest.mark.suite("postgres"), pytest.mark.timeout(3600)]
 
 IMAGE = "postgres-patroni:15"
 ASK = "timeout 3 psql -h postgres -U postgres -qAtc"
@@ -41,7 +42,7 @@ def primary(lab: Lab) -> Pod:
     return found[0]
 
 
-def main() -> int:
+def test_no_acknowledged_row_is_lost_with_the_primary() -> None:
     with tempfile.TemporaryDirectory(prefix="steersman-postgres-", dir="/var/tmp") as name:
         folder = Path(name)
         lab = Lab(own_topology("g", 1, 3), folder / "config.yaml")
@@ -74,8 +75,3 @@ def main() -> int:
             print(f"ok: all {last} rows are there, and {now.name} is the primary", flush=True)
         finally:
             lab.down()
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -18,6 +18,8 @@ from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumeUse
 from tests.integration.volumes.test_sizes import MIB, Disk
 
+pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+
 MKFS = {"ext4": ("-O", "quota,project"), "xfs": ()}
 
 

@@ -1,4 +1,4 @@
-"""Scheduled backups under the real systemd unit, with the manual's commands: ./check tests/provisioning/backupschedule.py"""
+"""Scheduled backups under the real systemd unit, with the manual's commands."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.e2e.raised import eventually
 from tests.provisioning.plays import RELEASE, ROOT, Site
 from tests.provisioning.test_init import STEER, fails
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.suite("cluster"), pytest.mark.timeout(1800)]
 HOSTS = (1, 0)
 BACKUP = "RESTIC_PASSWORD=test RESTIC_REPOSITORY=/mnt/backups steer backup"
 SET = f"{BACKUP} schedule set @daily --keep 1"

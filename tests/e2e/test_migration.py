@@ -1,7 +1,7 @@
 """`steer migrate` from a real Kubernetes with one node. Run on demand, against a cluster that you can throw away:
 
-    python -m tests.e2e.migration images.tar        # then import the archive into that cluster's containerd
-    STEERSMAN_SOURCE_KUBECONFIG=FILE ./check tests/e2e/migration.py
+    python -m tests.e2e.test_migration images.tar        # then import the archive into that cluster's containerd
+    STEERSMAN_SOURCE_KUBECONFIG=FILE ./check tests/e2e/test_migration.py
 
 It needs kubectl, helm and Debian's postgresql and attr. The source's volumes are left in `DIRECTORY` on its node.
 """
@@ -29,6 +29,8 @@ from tests.e2e.backup import IMAGE, PSQL, postgres_image
 from tests.e2e.labs import raised
 from tests.e2e.raised import Document, Lab, eventually
 from tests.interruptions import Fault, Point, Result, Scenario, interrupt_each_step, run
+
+pytestmark = [pytest.mark.suite("migration"), pytest.mark.needs("kubernetes", "postgresql", "getfattr")]
 
 DIRECTORY = "/var/tmp/steersman-migration"
 SAMPLES = Path(__file__).with_name("migrationsamples")

@@ -1,8 +1,6 @@
 """Broken networks from public troubleshooting guides and bug reports: `steer why` must name the cause first.
 
 The causes are model-labelled. A source marked "related" is about the same feature, but reports another fault.
-Together the cases run about forty pods, so they are not part of the whole check. Run them with
-`./check tests/e2e/whynetwork.py`.
 """
 
 from __future__ import annotations
@@ -17,6 +15,8 @@ import pytest
 from control.ingress.gateway.addresses import SHARED_ADDRESS
 from tests.e2e.raised import Document, Lab, eventually, pod, service
 from tests.unit.control.insight.why.tls import tls_secret
+
+pytestmark = pytest.mark.suite("why")
 
 DEBUG_SERVICE: Final = "kubernetes.io/docs/tasks/debug/debug-application/debug-service"
 SERVICE_GUIDE: Final = "toolstac.com/troubleshoot/kubernetes-service-not-accessible"

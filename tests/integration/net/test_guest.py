@@ -23,6 +23,8 @@ from steersman_common import podencryption
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
 from tests.patience import PATIENCE_S
 
+pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
+
 ON, ROTATING, OFF = Protection(encrypt=True), Protection(encrypt=True, key_rotation_s=0), Protection()
 SECRET = b"the known payload"
 

@@ -1,4 +1,4 @@
-"""An installed control host and a worker get new addresses. Runs on demand: `pytest tests/provisioning/addresses.py`."""
+"""An installed control host and a worker get new addresses."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.kubectl.versions import UNPACKED
 from tests.provisioning.plays import RELEASE, Site
 from tests.provisioning.test_init import STEER, everywhere, fails, give, join
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
 HOSTS = (1, 1)
 KUBECTL = "/opt/kubectl --request-timeout 5s"
 

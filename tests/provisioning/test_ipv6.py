@@ -1,7 +1,7 @@
 """The playbooks on bare hosts that have only IPv6, on dual-stack hosts, and on IPv4 hosts that get an IPv6 address as
 Vagrant's machines do. The tests follow each other.
 
-They run on demand: `pytest tests/provisioning/ipv6.py`. recovery.py and hostnetworks.py cover `steer cluster` with IPv6.
+test_recovery.py and test_host_networks.py cover `steer cluster` with IPv6.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ import pytest
 from lab.topology import REGISTRY_PORT
 from steersman_common.ipfamilies import family_of, host_port
 from tests.e2e.raised import eventually
-from tests.provisioning.hostnetworks import AWAIT_NETWORKD, WITHOUT_UDEV
 from tests.provisioning.plays import ROOT, Site
+from tests.provisioning.test_host_networks import AWAIT_NETWORKD, WITHOUT_UDEV
 from tests.provisioning.test_init import everywhere, give
 
 pytestmark = [
+    pytest.mark.suite("ipv6"),
     pytest.mark.timeout(3600),
     pytest.mark.parametrize("site", ["ipv6", "dual", pytest.param("ipv4", id="vagrant")], indirect=True),
     pytest.mark.usefixtures("cluster"),

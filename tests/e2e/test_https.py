@@ -1,13 +1,12 @@
-"""A lab in the test world gets certificates from pebble through its real proxies, and renews them under a new leader.
-
-It waits for certificates to age, so it is not part of the whole check. Run it with `./check tests/e2e/https.py`.
-"""
+"""A lab in the test world gets certificates from pebble through its real proxies, and renews them under a new leader."""
 
 from __future__ import annotations
 
 import json
 import os
 from typing import Any
+
+import pytest
 
 from lab import cluster, faults
 from lab.topology import Topology
@@ -16,6 +15,8 @@ from tests.e2e.workstation import workstation
 from tests.ports import free_ports
 from tests.world import NGINX_PAGE, names
 from tests.world.pebble import pebble
+
+pytestmark = pytest.mark.suite("certificates")
 
 MEMBERS = os.environ.get("STEERSMAN_E2E_MEMBERS", "3")
 LIFETIME_S = 60

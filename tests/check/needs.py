@@ -1,0 +1,48 @@
+"""What a suite or a test can need, beyond what `scripts/setup --dev` installs."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterable
+from functools import cache
+from typing import NamedTuple
+
+from tests.check.parts import ROOT
+
+
+class Need(NamedTuple):
+    probe: str  # a shell command that succeeds if the need is met
+    remedy: str
+
+
+NEW_PYTHON = '"${STEERSMAN_ANSIBLE_PYTHON:-$(command -v python3.14 python3.13 | head -n 1)}"'
+NEEDS = {
+    "root": Need(
+        '[ "$EUID" = 0 ] && . scripts/privileges.sh && root_is_privileged', "use sudo, and --privileged in a container"
+    ),
+    "guest": Need("test -e /guest-tests", "these tests change the kernel, so run them with ./check kernel"),
+    "history": Need("git cat-file -e 819019e", "releases are built from Git's history: git fetch --unshallow"),
+    "kubernetes": Need(
+        'test -f "$STEERSMAN_SOURCE_KUBECONFIG"',
+        "set STEERSMAN_SOURCE_KUBECONFIG, as tests/e2e/test_migration.py describes",
+    ),
+    "python3.11": Need("python3.11 -V", "install it with uv or conda, and put it on the PATH"),
+    "python3.13": Need(f"{NEW_PYTHON} -V", "install it with uv or conda, and set STEERSMAN_ANSIBLE_PYTHON"),
+    "postgresql": Need("ls /usr/lib/postgresql/*/bin/postgres", "install Debian's postgresql"),
+    "getfattr": Need("type getfattr", "install Debian's attr"),
+    "podman": Need("type podman", "install Debian's podman"),
+    "docker": Need('type docker && test "$DOCKER_HOST"', "set DOCKER_HOST to a Docker Engine that tests may use"),
+    "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
+    "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
+    "kube-apiserver": Need("type kube-apiserver", "put conda-forge's kubernetes-server on the PATH"),
+}
+
+
+@cache
+def is_met(name: str) -> bool:
+    return subprocess.run(["bash", "-c", NEEDS[name].probe], cwd=ROOT, capture_output=True, check=False).returncode == 0
+
+
+def missing(names: Iterable[str]) -> str:
+    """Return which of these needs the machine lacks and how to meet them, or "" if it lacks none."""
+    return "; ".join(f"needs {name} ({NEEDS[name].remedy})" for name in names if not is_met(name))
