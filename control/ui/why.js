@@ -1,19 +1,17 @@
 // The answers of `steer why`: what is wrong, its cause, and the fix.
 
-import { html, useRef } from './vendor/htm-preact.js'
+import { html } from './vendor/htm-preact.js'
 import { canAct, openAction } from './actions/dialog.js'
-import { get } from './api.js'
+import { get, local } from './api.js'
 import { apiPath } from './discovery.js'
 import { Icon } from './icons.js'
 import { Age, CommandLine, Mark, usePolled } from './parts.js'
-import { hrefOf, hrefOfText, place } from './route.js'
+import { hrefOf, hrefOfText } from './route.js'
 import { scope, store } from './store.js'
 
 const POLL_MS = 30000 // for problems that show in no status
 const OVERVIEW_APART_MS = 5000 // at least, because the member examines every workload
 const OUTCOME_POLL_MS = 3000
-const STABLE_MS = 6000 // a container without probes is ready for a moment, even if it then crashes
-const REPLACED_KINDS = ['Pod', 'ReplicaSet', 'Job'] // a fix to their workload creates new ones
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'new', wrong: 'bad', fine: 'ok', gone: 'done' } // by severity or state
 
 export const levelOf = ({ severity, state }) => LEVELS[severity || state] || 'new'
@@ -89,18 +87,10 @@ function CauseAndFix({ answer, affected, children }) {
 }
 
 // Repeats the question after a fix, for as long as the dialog is open.
-function Outcome({ before: { object, patch, cause } }) {
-  const isReplaced = REPLACED_KINDS.includes(object.kind) && ['apps/v1', 'batch/v1'].includes(patch.object.apiVersion)
-  const subject = isReplaced ? patch.object : object
-  const path = apiPath([...place(subject), subject.namespace, subject.name])
-  const failedAt = useRef(Date.now())
+function Outcome({ before }) {
   const ask = async () => {
-    const answer = await get(`/why${path}`)
-    if (answer.state !== 'fine' || answer.cause === cause) {
-      failedAt.current = Date.now()
-      return [levelOf(answer), `Not fixed yet: ${answer.answer}`]
-    }
-    if (Date.now() - failedAt.current < STABLE_MS) return null
+    const { isGone, answer } = await local('outcome', before)
+    if (!isGone) return [levelOf(answer), `Not fixed yet: ${answer.answer}`]
     return [levelOf(answer), answer.severity ? `The original problem is gone, but: ${answer.answer}` : 'The problem is gone.']
   }
   const { value, message } = usePolled(ask, [], OUTCOME_POLL_MS)

@@ -2,6 +2,7 @@
 
     POST /ui/local/forecast   what an action would do
     POST /ui/local/perform    carry out an action
+    POST /ui/local/outcome    whether the fix of an answer has removed its problem
     POST /ui/local/undo       revert a change, or plan that
     POST /ui/local/list       images, users, backups or volumes, as `steer … list -o json` prints them
     POST /ui/local/command    start a command of `dashboardcommands`, or only show its command line
@@ -20,12 +21,14 @@ import click
 import msgspec
 
 from steersman._document import Document
+from steersman.answers import Answer
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.dashboardactions import Action
 from steersman_cli.commands.insight.dashboardcommands import Run, arguments_of, command_line, start_steer
+from steersman_cli.commands.insight.fix import outcome
 from steersman_cli.commands.insight.undo import with_time_to_simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.errors import message_of
@@ -80,6 +83,8 @@ class DashboardCalls:
                 return await self._forecast(msgspec.json.decode(body, type=Action))
             if name == "perform":
                 return await self._perform(msgspec.json.decode(body, type=Action))
+            if name == "outcome":
+                return await self._outcome(msgspec.json.decode(body, type=Answer))
             if name == "undo":
                 return await self._undo(msgspec.json.decode(body, type=_Undo))
             if name == "command":
@@ -140,6 +145,11 @@ class DashboardCalls:
             outcome = await _attempt(action, client)
             assert isinstance(client.transport, CommandTransport)
             return outcome | {"revision": client.transport.first_revision}
+
+    async def _outcome(self, before: Answer) -> Document:
+        async with self._session.connect() as client:
+            is_gone, answer = await outcome(client, before, timeout=0)
+        return {"isGone": is_gone, "answer": answer.to_dict()}
 
     async def _undo(self, undo: _Undo) -> Document:
         session = with_time_to_simulate(self._session)

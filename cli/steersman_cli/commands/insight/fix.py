@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 import click
@@ -11,7 +12,7 @@ import click
 from steersman._document import Document
 from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
-from steersman.clock import Clock
+from steersman.clock import Clock, SystemClock
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
@@ -26,6 +27,7 @@ from steersman_common.terminal import printable
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
 ATTEMPTS: Final = 10  # controllers may write the status between the read and the write
 DELETION_TIMEOUT_S: Final = 120.0  # after the pod's grace period
+REPLACED_KINDS: Final = ("Pod", "ReplicaSet", "Job")  # a fix to their workload creates new ones
 POLL_S: Final = 2.0
 STABLE_S: Final = 6.0  # a container without probes is ready for a moment, even if it then crashes
 
@@ -69,6 +71,17 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
         )
 
     session.run(apply)
+
+
+async def outcome(
+    client: AsyncClient, before: Answer, timeout: float, ask: Callable[[], Awaitable[Answer]] | None = None
+) -> tuple[bool, Answer]:
+    """Wait for the effect of an answer's patch. `ask` repeats the question, by default about the answer's object."""
+    subject = before.object
+    if before.patch and subject.kind in REPLACED_KINDS and before.patch.object.api_version in ("apps/v1", "batch/v1"):
+        subject, ask = before.patch.object, None
+    ask = ask or partial(client.why, f"{subject.api_version}/{subject.kind}", subject.name, subject.namespace)
+    return await wait_for_repair(ask, before, timeout, SystemClock())
 
 
 async def wait_for_repair(

@@ -37,7 +37,6 @@ from steersman_common.terminal import printable
 
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
 VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
-REPLACED_KINDS: Final = ("Pod", "ReplicaSet", "Job")  # a fix to their workload creates new ones
 LOG_LINES: Final = 5  # printed when a container's log shows the cause
 WIDTH: Final = 100  # when the terminal's width is unknown
 
@@ -208,24 +207,20 @@ def _report_outcome(
     session: Session, before: Answer, question: Callable[[AsyncClient], Awaitable[list[AnswerWithLog]]], timeout: float
 ) -> None:
     """Repeat the question after a fix. Raises click.ClickException unless the problem goes away."""
-    from steersman_cli.commands.insight.fix import wait_for_repair  # noqa: PLC0415 - loads the simulation's client
+    from steersman_cli.commands.insight.fix import outcome  # noqa: PLC0415 - loads the simulation's client
 
     if before.patch is None:
         return
     if before.patch.next_steps:
         raise click.ClickException("the change was made, but has no effect until you restart the pods as shown above")
-    fixed = before.patch.object
 
     async def ask(api: AsyncClient) -> Answer:
-        if before.object.kind in REPLACED_KINDS and fixed.api_version in ("apps/v1", "batch/v1"):
-            kind = f"{fixed.api_version}/{fixed.kind}"
-            return await api.why(kind, fixed.name, fixed.namespace, timeout=session.timeout)
         return (await question(api))[0][0]
 
     click.echo(
         f"Waiting up to {human_duration(timeout)} for the problem to go away. Ctrl-C keeps the change.", err=True
     )
-    is_gone, after = session.run(lambda api: wait_for_repair(lambda: ask(api), before, timeout, SystemClock()))
+    is_gone, after = session.run(lambda api: outcome(api, before, timeout, lambda: ask(api)))
     if is_gone and not after.severity:
         click.secho("The problem is gone.", fg="green", bold=True)
         return
@@ -233,8 +228,8 @@ def _report_outcome(
     if is_gone:
         click.secho("The original problem is gone, but check the note above.", fg="yellow", bold=True)
         return
-    outcome = "a problem remains" if after.state == "wrong" else "its effect is not confirmed"
-    raise click.ClickException(f"the change was made, but {outcome} after {human_duration(timeout)}: see above")
+    result = "a problem remains" if after.state == "wrong" else "its effect is not confirmed"
+    raise click.ClickException(f"the change was made, but {result} after {human_duration(timeout)}: see above")
 
 
 def _print_parts(answer: Answer) -> None:
@@ -264,7 +259,7 @@ def _print_problems(problems: Sequence[Answer]) -> None:
             continue
         others = f" (+{len(problem.findings)})" if problem.findings else ""
         text = printable(problem.cause or problem.problem)
-        text = f"cause {text}" if text.startswith("not known") else text
+        text = f"cause {text}" if problem.undecided and problem.state != "unknown" else text
         severity = "note" if problem.state == "fine" else problem.severity
         rows.append([severity, about.namespace, f"{about.kind.lower()}/{about.name}{others}", " ".join(text.split())])
     for line in aligned(rows):
