@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 CACHE_SIZE = 1_024  # distinct events whose counts are remembered; a busy node has a few per pod
 COMPONENT = "kubelet"  # the name that tools know the node's agent by
 
+Annotations = Mapping[str, str] | None
+
 
 @dataclass(slots=True)
 class _EventSeries:
@@ -42,7 +44,15 @@ class EventRecorder:
         self._lasting: dict[tuple[str, str], Callable[[], bool]] = {}  # by reason and message
 
     def pod(
-        self, pod: Pod, reason: str, message: str, *, warning: bool = False, container: str = "", init: bool = False
+        self,
+        pod: Pod,
+        reason: str,
+        message: str,
+        *,
+        warning: bool = False,
+        container: str = "",
+        init: bool = False,
+        annotations: Annotations = None,
     ) -> None:
         """Record an event about a pod, or about one of its containers."""
         reference = {
@@ -57,16 +67,16 @@ class EventRecorder:
             ephemeral = any(spec.name == container for spec in pod.spec.ephemeral_containers)
             kind = "ephemeralContainers" if ephemeral else "initContainers" if init else "containers"
             reference["fieldPath"] = f"spec.{kind}{{{container}}}"
-        self._record(reference, pod.namespace, reason, message, warning=warning)
+        self._record(reference, pod.namespace, reason, message, warning=warning, annotations=annotations)
 
     def about(self, reference: Mapping[str, str], reason: str, message: str, *, warning: bool = False) -> None:
         """Record an event about any object in a namespace."""
         self._record(dict(reference), reference["namespace"], reason, message, warning=warning)
 
-    def node(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def node(self, reason: str, message: str, *, warning: bool = False, annotations: Annotations = None) -> None:
         """Record an event about the node itself; such events live in the namespace default."""
         reference = {"kind": "Node", "apiVersion": "v1", "name": self._node, "uid": self._node}
-        self._record(reference, "default", reason, message, warning=warning)
+        self._record(reference, "default", reason, message, warning=warning, annotations=annotations)
 
     def lasting(self, reason: str, message: str, persists: Callable[[], bool]) -> None:
         """Log and record a warning about the node, unless it is known. `repeat_lasting` repeats it while it `persists`."""
@@ -81,7 +91,16 @@ class EventRecorder:
         for reason, message in self._lasting:
             self.node(reason, message, warning=True)
 
-    def _record(self, reference: dict[str, str], namespace: str, reason: str, message: str, *, warning: bool) -> None:
+    def _record(
+        self,
+        reference: dict[str, str],
+        namespace: str,
+        reason: str,
+        message: str,
+        *,
+        warning: bool,
+        annotations: Annotations = None,
+    ) -> None:
         key = (reference["kind"], reference["uid"], reference.get("fieldPath", ""), reason, message)
         when = self._clock.now()
         now = rfc3339(when)
@@ -93,12 +112,13 @@ class EventRecorder:
         self._seen.move_to_end(key)
         if len(self._seen) > CACHE_SIZE:
             self._seen.popitem(last=False)
+        metadata = {"name": series.name, "namespace": namespace}
         self._sink(
             msgspec.json.encode(
                 {
                     "apiVersion": "v1",
                     "kind": "Event",
-                    "metadata": {"name": series.name, "namespace": namespace},
+                    "metadata": {**metadata, "annotations": annotations} if annotations else metadata,
                     "involvedObject": reference,
                     "reason": reason,
                     "message": message[:1024],  # the API's limit

@@ -36,3 +36,9 @@ PUBLISH_ON_LOCALHOST: Final = "steersman.io/publish-on-localhost"
 def fenced_by_lease(pod: KubeObject) -> bool:
     """Whether a pod asks to be stopped when its node's lease ends."""
     return pod.metadata.annotations.get(FENCING) == BY_LEASE
+
+
+# On Events: the facts that `steer why` reads. An Event's message is only for people.
+EVENT_CAUSE: Final = "steersman.io/cause"
+EVENT_FIX: Final = "steersman.io/fix"
+EVENT_SECRET: Final = "steersman.io/secret"  # noqa: S105 - a key, not a password

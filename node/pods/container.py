@@ -25,6 +25,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from node.devices.selection import asks_for_devices
+from node.events import Annotations
 from node.pods import backoff, healthcheck, podlogs, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
@@ -38,6 +39,7 @@ from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
+from steersman_common.annotations import EVENT_CAUSE
 from steersman_common.containeroptions import valid_options_of
 from steersman_common.durations import go_duration
 
@@ -135,7 +137,7 @@ class ContainerWorker:
                 if error.reason == rt.RUN_CONTAINER_ERROR:
                     self._failed_to_start(error)
                     return None
-                await self._wait_to_retry(error.reason, error.message)
+                await self._wait_to_retry(error.reason, error.message, error.cause.name)
             except (ConfigError, VolumeError) as error:
                 await self._wait_to_retry(rt.CREATE_CONTAINER_CONFIG_ERROR, str(error))
             except (Stopping, asyncio.CancelledError):
@@ -210,13 +212,18 @@ class ContainerWorker:
         while (left := ends_at - self._host.clock.monotonic()) > 0:
             await self.pod.pause(left)
 
-    async def _wait_to_retry(self, reason: str, message: str) -> None:
+    async def _wait_to_retry(self, reason: str, message: str, cause: str = "") -> None:
         """Show why no instance can be started, and wait before the next try."""
         self._failures += 1
         if reason in (rt.ERR_IMAGE_PULL, rt.INVALID_IMAGE_NAME, rt.ERR_IMAGE_NEVER_PULL):
             image, spec_image = self._images.requested, self.spec.image
             if reason == rt.ERR_IMAGE_PULL:
-                self.event("Failed", f'Failed to pull image "{image}": {message}', warning=True)
+                self.event(
+                    "Failed",
+                    f'Failed to pull image "{image}": {message}',
+                    warning=True,
+                    annotations={EVENT_CAUSE: cause},
+                )
             else:
                 event_reasons = {rt.INVALID_IMAGE_NAME: "InspectFailed"}  # as Kubernetes names its events
                 self.event(event_reasons.get(reason, reason), message, warning=True)
@@ -410,6 +417,14 @@ class ContainerWorker:
         local.state = Waiting(reason, message)
         self.pod.changed(urgent=urgent)
 
-    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def event(self, reason: str, message: str, *, warning: bool = False, annotations: Annotations = None) -> None:
         """Record an event about this container."""
-        self._host.events.pod(self.pod.pod, reason, message, warning=warning, container=self.spec.name, init=self.init)
+        self._host.events.pod(
+            self.pod.pod,
+            reason,
+            message,
+            warning=warning,
+            container=self.spec.name,
+            init=self.init,
+            annotations=annotations,
+        )

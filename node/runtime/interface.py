@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Literal, Protocol, Self, TypeAlias
 
 from steersman_common.containeroptions import Healthcheck
+from steersman_common.images.errors import Cause
 from steersman_common.images.logins import Credentials
 
 
@@ -39,11 +40,12 @@ class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime
     when the same call can only fail again (a name that does not parse, a user that the image does not know).
     """
 
-    def __init__(self, reason: str, message: str, *, retryable: bool = True) -> None:
+    def __init__(self, reason: str, message: str, *, retryable: bool = True, cause: Cause = Cause.OTHER) -> None:
         super().__init__(message)
         self.reason = reason
         self.message = message
         self.retryable = retryable
+        self.cause = cause  # of a failed pull
 
 
 class NotFound(RuntimeFailure):
@@ -100,7 +102,7 @@ class ClusterRegistryUnavailable(RuntimeFailure):
     """A pull failed because the cluster's own registry did not say whether it has the image."""
 
     def __init__(self, message: str) -> None:
-        super().__init__(ERR_IMAGE_PULL, message)
+        super().__init__(ERR_IMAGE_PULL, message, cause=Cause.CLUSTER)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,4 @@
-"""Why a request to a registry failed.
-
-A pod's status carries only the text of a failure. Each cause therefore has a fixed phrase, which the message contains and
-`steer why` looks for.
-"""
+"""Why a request to a registry failed."""
 
 from __future__ import annotations
 
@@ -10,7 +6,7 @@ from enum import Enum
 
 
 class Cause(Enum):
-    """The causes that need different remedies. The value is the phrase that a message contains."""
+    """The causes that need different remedies. Events carry the name, and the value is a phrase for messages."""
 
     OFFLINE = "the lab is offline"
     CLUSTER = "the cluster's registry is unavailable"
@@ -22,6 +18,8 @@ class Cause(Enum):
     UNREACHABLE = "cannot reach"
     RATE_LIMIT = "rate limit reached"
     PLATFORM = "no match for platform"
+    NOT_FOUND = "not found"
+    DENIED = "access denied"
     OTHER = ""
 
 
@@ -64,8 +62,3 @@ class RegistryError(Exception):
     def denied(self) -> bool:
         """Whether other credentials might succeed. Some registries hide a private repository behind a 404."""
         return self.status in (401, 403, 404)
-
-
-def cause_in(message: str) -> Cause:
-    """The cause that a failure's message names."""
-    return next(cause for cause in Cause if cause.value in message)

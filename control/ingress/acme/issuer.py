@@ -30,6 +30,7 @@ from steersman._wallclock import Alarm
 from steersman.clock import Clock, rfc3339
 from steersman.types import Secret
 from steersman.types.proxy import Port
+from steersman_common.annotations import EVENT_SECRET
 
 if TYPE_CHECKING:
     from control.ingress.acme.client import Account
@@ -300,7 +301,13 @@ class Issuer:
 
     def _record(self, request: Request, reason: str, message: str) -> None:
         for obj in request.objects.values():
-            self._events.record(reference(obj), "Normal", reason, f"Secret {request.name}: {message}")
+            self._events.record(
+                reference(obj),
+                "Normal",
+                reason,
+                f"Secret {request.name}: {message}",
+                annotations={EVENT_SECRET: request.name},
+            )
             self._reported.pop((request.secret, obj.uid), None)
 
     def _report(self, problems: Mapping[str, list[str]]) -> None:
@@ -310,6 +317,8 @@ class Issuer:
             message = f"Secret {request.name}: {'; '.join(reasons)}"
             for obj in request.objects.values() if reasons else ():
                 if self._reported.get((secret, obj.uid)) != message:
-                    self._events.record(reference(obj), "Warning", FAILED, message)
+                    self._events.record(
+                        reference(obj), "Warning", FAILED, message, annotations={EVENT_SECRET: request.name}
+                    )
                 reported[secret, obj.uid] = message
         self._reported = reported

@@ -2,50 +2,46 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Final
 
 from control.ingress.acme.secrets import URGENT_AT, certificate_in, is_foreign
-from control.ingress.acme.settings import FAILED, ISSUED, ORDERED
-from control.insight.why.explanation import Explanation, Grade, listed, wrong
+from control.ingress.acme.settings import ISSUED, ORDERED
+from control.insight.why.explanation import Explanation, Grade, finding_of, listed, wrong
 from control.insight.why.fixes import Advice, Remedy
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Event, Secret
+from steersman_common.annotations import EVENT_SECRET
 from steersman_common.inspections import Certificate
 from steersman_common.shell import shell_command
 
-MESSAGE: Final = re.compile(r"Secret (\S+): (.*)", re.DOTALL)
 INVALID: Final = "has no valid TLS certificate"
 
 
-def latest_events(view: View, namespace: str, uid: str) -> dict[str, tuple[Event, str]]:
-    """Map the name of each of an object's TLS Secrets to the ACME issuer's latest event and its text."""
-    latest: dict[str, tuple[Event, str]] = {}
-    for event in view.events(uid, namespace):
-        if event.reason in (ORDERED, ISSUED, FAILED) and (match := MESSAGE.search(event.message)):
-            latest[match[1]] = event, match[2]
-    return latest
+def latest_events(view: View, namespace: str, uid: str) -> dict[str, Event]:
+    """Return the ACME issuer's latest event for each of an object's TLS Secrets.
+
+    A leader of version 0.4 does not name the Secret, so its events appear only among the object's warnings.
+    """
+    events = view.events(uid, namespace)
+    return {name: event for event in events if (name := event.metadata.annotations.get(EVENT_SECRET))}
 
 
 def examine(view: View, namespace: str, uid: str) -> Iterator[Explanation]:
     """Explain pending and failed certificate orders. Skip Secrets that the issuer no longer manages."""
-    for name, (event, text) in latest_events(view, namespace, uid).items():
+    for name, event in latest_events(view, namespace, uid).items():
         secret = view.get(Secret, namespace, name)
         if event.reason == ISSUED or is_foreign(secret):
             continue
         if event.reason == ORDERED:
-            state, cause = f"is waiting for the certificate in Secret {name}", f"the cluster is {text}"
-            yield Explanation(grade=Grade.WAITING, state=state, cause=cause)
+            state = f"is waiting for the certificate in Secret {name}"
+            yield Explanation(grade=Grade.WAITING, state=state, findings=(finding_of(event),))
         else:
-            verb = "get" if secret is None else "update"
-            yield wrong(
-                f"cannot {verb} the certificate in Secret {name}",
-                text,
-                "fix that, and the cluster will retry (docs/guides/https.md)",
-            )
+            state = f"cannot {'get' if secret is None else 'update'} the certificate in Secret {name}"
+            remedy = "fix that, and the cluster will retry (docs/guides/https.md)"
+            yield wrong(state, f"the order fails for {event.message}", remedy)
 
 
 def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:

@@ -18,9 +18,10 @@ from steersman.answers import Finding, LogReference
 from steersman.clock import parse_time
 from steersman.types import Event, Node, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus
-from steersman_common.annotations import JOB_FAILED
+from steersman_common.annotations import EVENT_CAUSE, JOB_FAILED
 from steersman_common.devices import DEVICE_UNAVAILABLE
 from steersman_common.durations import human_duration
+from steersman_common.images.errors import Cause
 from steersman_common.references import claim_name
 from steersman_common.shell import shell_command
 
@@ -208,43 +209,23 @@ class _Container:
         return wrong("", cause, remedy, *fields).behind("cannot start", quote, *self._recent_warnings(2))
 
     def _pull_failure(self, message: str) -> Reason:
-        """Return the cause and the remedy for a failed image pull."""
-        image = self.container.image
-        text = message.lower()
-        runtime_message = message.rpartition("ErrImagePull: ")[2] or message
+        """Explain a failed pull. Without the node's cause, which version 0.4 does not give, quote its message."""
+        image, namespace = self.container.image, self.pod.namespace
+        names = (event.metadata.annotations.get(EVENT_CAUSE) for event in reversed(self.events))
+        cause = Cause.__members__.get(next(filter(None, names), ""), Cause.OTHER)
         similar = self._similar_image(image)
         hint = f" (did you mean {similar}?)" if similar else ""
-        if (
-            advice := pull_advice(runtime_message, image, self.pod.spec.node_name, hint, self.pod.namespace)
-        ) is not None:
-            return advice
-        if any(sign in text for sign in ("http 404", "manifest_unknown", "manifest unknown", "name_unknown")):
-            return (
-                f"the registry has no image {image}{hint}",
-                self._set_image("push the image, or fix its name or tag", similar),
-            )
-        if any(sign in text for sign in ("http 401", "http 403", "unauthorized", "denied")):
-            secrets = [reference.name for reference in self.pod.spec.image_pull_secrets]
-            absent = [name for name in secrets if self.view.is_missing("Secret", self.pod.namespace, name)]
-            if absent:
-                return f"its pull secret {absent[0]} does not exist in namespace {self.pod.namespace}", (
-                    advise(
-                        "create it",
-                        "steer create secret docker-registry {} --docker-server SERVER "
-                        "--docker-username USER --docker-password PASSWORD",
-                        absent[0],
-                        namespace=self.pod.namespace,
-                    )
-                )
-            return (
-                f"the registry denies access to image {image}: it is private, or does not exist{hint}",
-                (
-                    "check its name; for a private image, add a docker-registry Secret to imagePullSecrets"
-                    " (in a lab, `docker login` is enough)"
-                ),
-            )
-        return (
-            f"image {image} can't be pulled: {runtime_message}",
+        if cause is Cause.NOT_FOUND:
+            fix = self._set_image("push the image, or fix its name or tag", similar)
+            return f"the registry has no image {image}{hint}", fix
+        for secret in self.pod.spec.image_pull_secrets if cause is Cause.DENIED else ():
+            if self.view.is_missing("Secret", namespace, secret.name):
+                template = "steer create secret docker-registry {} --docker-server SERVER"
+                template += " --docker-username USER --docker-password PASSWORD"
+                remedy = advise("create it", template, secret.name, namespace=namespace)
+                return f"its pull secret {secret.name} does not exist in namespace {namespace}", remedy
+        return pull_advice(cause, image, self.pod.spec.node_name, hint, namespace) or (
+            f"image {image} can't be pulled{hint}: {message}",
             self._set_image("fix this error, or use another image"),
         )
 

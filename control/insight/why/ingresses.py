@@ -52,7 +52,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     issuer_events = certificates.latest_events(view, namespace, metadata["uid"])
     for tls in spec.get("tls") or ():
         secret = tls.get("secretName")
-        if not secret or (secret in issuer_events and issuer_events[secret][0].reason != ISSUED):
+        if not secret or (secret in issuer_events and issuer_events[secret].reason != ISSUED):
             continue  # `certificates.examine` explains it
         yield from certificates.overdue(view, namespace, secret)
         if view.is_missing("Secret", namespace, secret):
@@ -88,7 +88,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     request_faults, tried = requests.of_object(
         view, route_name, [(url, "") for url in _urls(spec, metadata)] if is_builtin else (), send=not faults
     )
-    has_open_order = any(event.reason != ISSUED for event, _ in issuer_events.values())
+    has_open_order = any(event.reason != ISSUED for event in issuer_events.values())
     yield from (fault for fault in request_faults if not (has_open_order and fault.state == certificates.INVALID))
     lacks_route = any(
         request.answered and (request.route is None or request.route.name != route_name) for request in tried

@@ -15,7 +15,7 @@ CHECKS: Final = ("kernel", "cgroups")  # names of checks in `node/checks`
 
 def of_node(view: View, node: Node) -> Iterator[Explanation]:
     """Report missing kernel features as informational, because they affect only the pods that need them."""
-    events = [event.to_dict() for event in view.events(node.uid, "")]
+    events = [event.to_dict() for event in view.events(node.name, "")]  # an agent gives the name as the UID
     for problem in judge_host_events(events, [node]):
         if problem.check in CHECKS:
             cause = f"on node {problem.message.replace(': ', ', ', 1)}"

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 from difflib import get_close_matches
+from typing import Final
 
 from control.insight.why import graph, spelling
 from control.insight.why.configuration import entries
@@ -13,8 +14,10 @@ from control.insight.why.errors import words
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.view import View
-from steersman.types import Pod
+from steersman.types import Namespace, Pod
 from steersman_common.savedobjects import mappings
+
+MAX_NAMESPACES: Final = 30  # searched for a missing object; each read of a Secret is audited
 
 
 def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | None:
@@ -27,11 +30,12 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
             continue
         if view.is_missing(kind, pod.namespace, name):
             cause = f"{target} does not exist in namespace {pod.namespace}"
-            others = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
-            similar = get_close_matches(name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1)
-            if view.writes(*target):  # it existed, so its name is right
-                similar = others = []
-            cause += f" (did you mean {similar[0]}?)" if similar else f", only in {listed(others)}" if others else ""
+            similar = []
+            if not view.writes(*target):  # otherwise it existed, so its name is right
+                similar = get_close_matches(
+                    name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1
+                )
+                cause += f" (did you mean {similar[0]}?)" if similar else _elsewhere(view, kind, name)
             fix = _respelled(view, pod, workload, kind, name, similar) or Fix("create it, or change the name", workload)
             return replace(wrong("cannot start", cause, fix, Field(field)), origin=label(kind, name))
         document = view.get(kind, pod.namespace, name)
@@ -49,6 +53,12 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
             cause = f"the last attempt failed ({error}), but {target} is complete now"
             repaired = Explanation(grade=Grade.WAITING, state="", cause=cause, remedy="the node will retry")
     return repaired
+
+
+def _elsewhere(view: View, kind: str, name: str) -> str:
+    """Name the namespaces that have such an object, without reading any other Secret."""
+    others = [entry.name for entry in view.list(Namespace)[:MAX_NAMESPACES] if view.get(kind, entry.name, name)]
+    return f", only in {listed(others)}" if others else ""
 
 
 def _respelled(

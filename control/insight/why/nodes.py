@@ -41,7 +41,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             else "check the agent's log on the host",
             findings=(Finding(text=message), *warnings(view, node)),
         )
-    if problem := podnetwork.of_node(node):
+    if problem := podnetwork.of_node(view, node):
         yield problem
     yield from kernel.of_node(view, node)
     for kind, resource in PRESSURES.items():

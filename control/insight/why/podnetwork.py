@@ -12,17 +12,20 @@ from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.types import Node, Pod
+from steersman_common.annotations import EVENT_CAUSE, EVENT_FIX
 
 CONDITION: Final = "PodNetworkProblem"
 MAX_EXAMINED_NODES: Final = 20  # per workload or Service
 
 
-def of_node(node: Node) -> Explanation | None:
+def of_node(view: View, node: Node) -> Explanation | None:
     """The fault that the node's self-test found. The report of a node that is not ready may be out of date."""
     condition = node.condition(CONDITION)
     if condition is None or condition.status != "True" or not node.ready:
         return None
-    cause, _, remedy = condition.message.partition("; ")
+    events = (event for event in view.events(node.name, "") if event.message == condition.message)
+    details = next((event.metadata.annotations for event in events), {})  # without them, the message has both parts
+    cause, remedy = details.get(EVENT_CAUSE, condition.message), details.get(EVENT_FIX, "")
     finding = Finding(
         text=f"node {node.name} has the condition {CONDITION} ({condition.reason})",
         object=label("node", node.name),
@@ -37,7 +40,7 @@ def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation
     """One explanation, if any of the pods is on a node with a broken pod network."""
     names = sorted({pod.spec.node_name for pod in pods if not pod.finished and not pod.spec.host_network} - {""})
     nodes = (view.get(Node, "", name) for name in names[:MAX_EXAMINED_NODES])
-    broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(node))}
+    broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(view, node))}
     if broken:
         name, problem = next(iter(broken.items()))
         others = [Finding(text=f"the pod network is broken on {listed(broken)}")] if len(broken) > 1 else []

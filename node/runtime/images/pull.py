@@ -305,7 +305,8 @@ class Images:
         except RegistryError as error:
             if error.cause is Cause.CLUSTER:
                 raise ClusterRegistryUnavailable(f"{context}: {error}") from error
-            raise RuntimeFailure(ERR_IMAGE_PULL, f"{context}: {error}{self._hint(request.reference, error)}") from error
+            message = f"{context}: {error}{self._hint(request.reference, error)}"
+            raise RuntimeFailure(ERR_IMAGE_PULL, message, cause=self._cause(error)) from error
         except grpc.aio.AioRpcError as error:
             raise failure(error, ERR_IMAGE_PULL, context) from error
         except MALFORMED as error:
@@ -313,8 +314,15 @@ class Images:
                 ERR_IMAGE_PULL, f"{context}: its manifest or configuration is malformed: {error!r}"
             ) from error
 
-    def _hint(self, ref: Reference, error: RegistryError) -> str:
+    def _cause(self, error: RegistryError) -> Cause:
         if error.unreachable and self._settings.offline:
+            return Cause.OFFLINE
+        if error.cause is Cause.OTHER and error.denied:
+            return Cause.NOT_FOUND if error.status == 404 else Cause.DENIED
+        return error.cause
+
+    def _hint(self, ref: Reference, error: RegistryError) -> str:
+        if self._cause(error) is Cause.OFFLINE:
             return (
                 f"; {Cause.OFFLINE.value}: copy the image into the cluster with "
                 f"`{shell_command('steer image pull {}', ref.familiar)}`"

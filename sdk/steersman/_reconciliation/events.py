@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -51,6 +51,7 @@ class Recorder(Protocol):
         message: str,
         *,
         cause: int = 0,
+        annotations: Mapping[str, str] | None = None,
     ) -> None: ...
 
 
@@ -74,6 +75,7 @@ class _Series:
     first: str
     count: int = 0
     stored: bool = False
+    annotations: Mapping[str, str] | None = None
 
 
 @dataclass(slots=True)
@@ -117,6 +119,7 @@ class EventRecorder:
         message: str,
         *,
         cause: int = 0,
+        annotations: Mapping[str, str] | None = None,
     ) -> None:
         """Queue an event. `kind` is its type, Normal or Warning."""
         now = self._clock.monotonic()
@@ -135,6 +138,7 @@ class EventRecorder:
         if series is None:
             series = self._series[key] = self._new_series(about)
         series.count += 1
+        series.annotations = annotations
         self._pending[key] = (about, kind, reason, message, cause)
         self._wake.set()
 
@@ -222,6 +226,8 @@ class EventRecorder:
             "lastTimestamp": now,
             "count": series.count,
         }
+        if series.annotations:
+            document["metadata"]["annotations"] = series.annotations
         return self._client.create_request(document, namespace, cause=cause)
 
     async def run(self) -> None:
@@ -249,6 +255,7 @@ class MemoryRecorder:
         message: str,
         *,
         cause: int = 0,  # noqa: ARG002
+        annotations: Mapping[str, str] | None = None,  # noqa: ARG002
     ) -> None:
         self.events.append((about, kind, reason, message))
 

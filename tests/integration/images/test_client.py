@@ -10,7 +10,7 @@ import pytest
 
 from steersman.clock import ManualClock
 from steersman_common.images.client import Client
-from steersman_common.images.errors import Cause, RegistryError, cause_in
+from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.hosts import Hosts
 from steersman_common.images.logins import Credentials
 from steersman_common.images.reference import parse
@@ -204,7 +204,7 @@ def test_a_long_retry_after_fails_this_pull_and_keeps_later_ones_from_asking(moc
     for left_s in (600, 300):
         with pytest.raises(RegistryError, match=f"HTTP 429.*retry in {left_s}s") as caught:
             resolve()
-        assert cause_in(str(caught.value)) is Cause.RATE_LIMIT
+        assert caught.value.cause is Cause.RATE_LIMIT
         assert len(mock.requests) == 1
         mock.habit = lambda _exchange: False
         assert left_s == 600 or resolve(JO) == IMAGE.digest, "a login has a limit of its own"

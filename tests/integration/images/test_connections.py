@@ -38,7 +38,7 @@ def advice(domain, *directories):
     """What `steer why` makes of a pull's failure."""
     with pytest.raises(RegistryError) as caught:
         pull(domain, *directories)
-    return "; ".join(map(str, pull_advice(str(caught.value), f"{domain}/app:1", "node-1")))
+    return "; ".join(map(str, pull_advice(caught.value.cause, f"{domain}/app:1", "node-1")))
 
 
 def named(server):

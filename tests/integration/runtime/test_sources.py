@@ -67,7 +67,7 @@ async def test_only_not_found_leads_to_the_public_registry(registries, monkeypat
     with pytest.raises(ClusterRegistryUnavailable) as caught:
         await (await registries.node()).pull(registries.name)
     assert registries.public.requests == []
-    assert "steer cluster status" in pull_advice(str(caught.value), registries.name, "node-1")[1].command
+    assert "steer cluster status" in pull_advice(caught.value.cause, registries.name, "node-1")[1].command
 
 
 async def test_one_silent_member_does_not_fail_a_pull(registries, monkeypatch):
@@ -101,7 +101,8 @@ async def test_a_platform_that_the_cluster_lacks_is_pulled_by_digest_but_not_by_
     node = await registries.node()
     with pytest.raises(RuntimeFailure, match="has only its other platforms") as caught:
         await node.pull(registries.name)
-    assert f"linux/{ARCHITECTURE}" in pull_advice(str(caught.value), registries.name, "node-1")[0]
+    assert f"linux/{ARCHITECTURE}" in str(caught.value)
+    assert "platform" in pull_advice(caught.value.cause, registries.name, "node-1")[0]
     assert (await node.pull(f"{registries.name}@{index.digest}")).id == REAL.config.digest
 
 
@@ -134,7 +135,7 @@ async def test_a_refusal_of_the_public_registry_is_not_covered_by_the_stand_in(r
     registries.public.habit = lambda exchange: exchange.refuse(429, "TOOMANYREQUESTS", {"Retry-After": 3600})
     with pytest.raises(RuntimeFailure, match="HTTP 429") as caught:
         await (await registries.node()).pull(registries.name)
-    assert "rate limit" in pull_advice(str(caught.value), registries.name, "node-1")[0]
+    assert "rate limit" in pull_advice(caught.value.cause, registries.name, "node-1")[0]
 
 
 async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registries, monkeypatch):
@@ -150,7 +151,7 @@ async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registr
     name = f"{CLOSED_PORT}/app:3"
     with pytest.raises(RuntimeFailure, match=f"the lab is offline.*`steer image pull {name}`") as caught:
         await node.pull(name)
-    assert f"steer image pull {name}" in pull_advice(str(caught.value), name, "node-1")[1].command
+    assert f"steer image pull {name}" in pull_advice(caught.value.cause, name, "node-1")[1].command
 
 
 async def test_lookups_share_a_connection_until_the_certificate_changes(registries):

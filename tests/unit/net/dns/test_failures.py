@@ -30,6 +30,7 @@ def look_up_and_ask(address):
         assert b"wbe" not in pod.recv(512)
     assert count_lookups(address, request) == {"wbe": 3, "db.other": 3}
     assert count_lookups(address, ReportRequest(POD, 0, SEARCHES)) == {}
+    assert count_lookups(address, ReportRequest(POD, 60, SEARCHES, services=True)) == {"web.default.svc": 6}
 
 
 async def test_only_the_host_learns_of_failures_and_search_domains_cause_none():

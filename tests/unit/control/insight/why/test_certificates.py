@@ -14,11 +14,13 @@ INGRESS = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: sh
 def test_the_latest_event_explains_a_missing_secret_until_a_user_provides_it() -> None:
     world = World()
     world.put(INGRESS)
-    world.event("Ingress", "shop", "CertificateOrdered", "Secret tls: ordering a certificate", warning=False)
+    world.event(
+        "Ingress", "shop", "CertificateOrdered", "Secret tls: ordering a certificate", warning=False, secret="tls"
+    )
     assert "is waiting for the certificate in Secret tls" in world.why("Ingress", "shop").answer
     world.later(1)
-    world.event("Ingress", "shop", "CertificateFailed", "Secret tls: the CA refuses shop.local")
-    assert world.why("Ingress", "shop").cause == "the CA refuses shop.local"
+    world.event("Ingress", "shop", "CertificateFailed", "Secret tls: the CA refuses shop.local", secret="tls")
+    assert world.why("Ingress", "shop").cause == "the order fails for Secret tls: the CA refuses shop.local"
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: tls}}")
     assert "certificate" not in world.why("Ingress", "shop").answer
 

@@ -26,6 +26,7 @@ def after_logging(world, line):
 @pytest.mark.parametrize("text", TEXTS)
 def test_a_name_is_one_argument(world, text):
     world.put(pod(state=waiting("ErrImagePull", "unauthorized (HTTP 401)"), imagePullSecrets=[{"name": text}]))
+    world.event("Pod", "web", "Failed", "", container="c", cause="DENIED")
     command = world.why("Pod", "web").command
     assert f" {shlex.quote(text)} " in command
     assert command.endswith(" -n default")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from steersman_common.checks.health import HOST_CHECK_FAILED
 from tests.unit.control.insight.why.test_services import service
 from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
 from tests.unit.control.insight.why.world import World, node, pod
@@ -30,7 +31,11 @@ def world_with_a_broken_node(*, ready: bool = True) -> World:
     ("kind", "name"), [("Node", "node-1"), ("Pod", "web-1-a"), ("Deployment", "web"), ("Service", "web")]
 )
 def test_the_cause_and_the_fix_come_from_the_nodes_condition(kind: str, name: str) -> None:
-    answer = world_with_a_broken_node().why(kind, name)
+    world = world_with_a_broken_node()
+    assert world.why(kind, name).cause.endswith(PROBLEM["message"])  # an older agent gives no details
+    cause, fix = PROBLEM["message"].split("; ")
+    world.event("Node", "node-1", "PodNetworkProblem", PROBLEM["message"], cause=cause, fix=fix)
+    answer = world.why(kind, name)
     assert (answer.state, answer.remedy) == ("wrong", "allow forwarding")
     assert answer.cause.endswith("pods cannot reach each other: ufw drops the packets")
     assert "node-1" in answer.answer
@@ -45,3 +50,10 @@ def test_pods_elsewhere_or_in_the_hosts_network_are_not_affected() -> None:
 
 def test_the_last_report_of_a_silent_node_is_not_repeated() -> None:
     assert "ufw" not in world_with_a_broken_node(ready=False).why("Service", "web").answer
+
+
+def test_a_missing_kernel_feature_is_read_from_the_agents_event() -> None:
+    world = World()
+    world.put(node())
+    world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: no SCTP. Fix: load it")
+    assert "no SCTP" in world.why("Node", "node-1").answer

@@ -19,9 +19,7 @@ NO_IMAGE = (
 @pytest.mark.parametrize(
     ("state", "cause", "remedy"),
     [
-        (waiting("ImagePullBackOff", f"Back-off: ErrImagePull: {NO_IMAGE}"), "the registry has no image", "set image"),
-        (waiting("ErrImagePull", "registry r: UNAUTHORIZED (HTTP 401)"), "denies access to image", "imagePullSecrets"),
-        (waiting("ErrImagePull", "Cannot connect to host r:443"), "node node-1 can't reach the registry", "name"),
+        (waiting("ErrImagePull", NO_IMAGE), NO_IMAGE, "set image"),  # an older agent gives no cause
         (waiting("InvalidImageName", "invalid reference"), "is not a valid image name", "an IPv6 address in brackets"),
         (waiting("ErrImageNeverPull", "not present"), "imagePullPolicy is Never", "steer image load"),
         (
@@ -69,8 +67,9 @@ def test_an_image_whose_name_is_nearly_right_is_corrected() -> None:
     there = node()
     there["status"]["images"] = [{"names": ["docker.io/library/nginx:1.27"], "sizeBytes": 1}]
     world.put(there)
-    for message in (NO_IMAGE, "UNAUTHORIZED (HTTP 401)", "cannot resolve docker.io; the lab is offline"):
-        world.put(pod(state=waiting("ErrImagePull", message), container={"image": "ngnix:1.27"}))
+    for cause in ("NOT_FOUND", "DENIED", "OFFLINE", "OF_A_LATER_VERSION"):
+        world.put(pod(state=waiting("ErrImagePull"), container={"image": "ngnix:1.27"}))
+        world.event("Pod", "web", "Failed", "", container="c", cause=cause)
         assert "did you mean nginx:1.27?" in world.why("Pod", "web").answer
 
 

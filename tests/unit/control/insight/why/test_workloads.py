@@ -44,6 +44,7 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
     world.put(
         pod("web-1-a", waiting("ErrImagePull", "HTTP 404"), labels=WEB, owner={**OWNER, "name": "web-1", "uid": uid})
     )
+    world.event("Pod", "web-1-a", "Failed", "", container="c", cause="NOT_FOUND")
     world.change("Deployment", "web", spec=spec("ngnix"))
     answer = world.why("Deployment", "web")
     assert answer.answer.startswith("Deployment web has 0 of 2 pods ready because the registry has no image nginx:1.27")

@@ -76,13 +76,23 @@ class World:
         return self._state.revision
 
     def event(
-        self, kind: str, name: str, reason: str, message: str, *, container: str = "", warning: bool = True
+        self,
+        kind: str,
+        name: str,
+        reason: str,
+        message: str,
+        *,
+        container: str = "",
+        warning: bool = True,
+        **details: str,
     ) -> None:
         """Record an event about an object."""
         resource = REGISTRY.find(kind=kind)
         about = self.get(resource, name, "default" if resource.namespaced else "")
         assert about is not None
         reference = {"kind": kind, "name": name, "namespace": "default", "uid": about["metadata"]["uid"]}
+        if kind == "Node":
+            reference["uid"] = name  # as an agent writes it
         if container:
             reference["fieldPath"] = f"spec.containers{{{container}}}"
         self._count += 1
@@ -90,7 +100,10 @@ class World:
             {
                 "apiVersion": "v1",
                 "kind": "Event",
-                "metadata": {"name": f"{name}.{nanoseconds(self.now) + self._count:016x}"},
+                "metadata": {
+                    "name": f"{name}.{nanoseconds(self.now) + self._count:016x}",
+                    "annotations": {f"steersman.io/{key}": value for key, value in details.items()},
+                },
                 "involvedObject": reference,
                 "reason": reason,
                 "message": message,
