@@ -37,7 +37,7 @@ class Problem:
 
     @property
     def message(self) -> str:
-        """The condition's message. `steer doctor` splits it at the first semicolon."""
+        """The condition's message. Versions before 0.5.0 split it at the first semicolon."""
         return f"{self.cause.replace(';', ',')}; {self.fix}"
 
 

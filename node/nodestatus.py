@@ -19,12 +19,13 @@ from node.runtime.interface import Image
 from steersman import quantity
 from steersman._document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
-from steersman_common import podencryption
-from steersman_common.nodebalancer import PORTS_IN_USE, format_ports
+from steersman_common import conditionfields, podencryption
+from steersman_common.conditionfields import ConditionFields, PodNetworkProblem
+from steersman_common.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
 
 MAX_PODS = 110  # the kubelet's default
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
-POD_NETWORK_PROBLEM = "PodNetworkProblem"  # a condition that the node has only while it is True
+POD_NETWORK_PROBLEM = PodNetworkProblem.TYPE
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,22 +169,27 @@ class NodeStatus:
         - `ports_in_use`: the ports of LoadBalancer Services that the host already uses.
         """
         conditions = _conditions(pressure, problem)
+        messages: dict[ConditionFields, str] = {}
         if meshed:
             details = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}
             conditions.append({"type": "MeshReady", "status": "True", **details})
         if network_problem:
             details = {"reason": network_problem.reason, "message": network_problem.message}
             conditions.append({"type": POD_NETWORK_PROBLEM, "status": "True", **details})
+            messages[PodNetworkProblem(network_problem.cause, network_problem.fix)] = details["message"]
         else:
             self._since.pop(POD_NETWORK_PROBLEM, None)
         if ports_in_use:
             details = {"reason": "UsedByHost", "message": format_ports(ports_in_use)}
             conditions.append({"type": PORTS_IN_USE, "status": "True", **details})
+            messages[PortsInUse(tuple(sorted(ports_in_use)))] = details["message"]
         else:
             self._since.pop(PORTS_IN_USE, None)
         if encryption:
             details = {"reason": encryption.reason, "message": encryption.message}
             conditions.append({"type": podencryption.CONDITION, "status": str(encryption.works), **details})
+            if encryption.fields:
+                messages[encryption.fields] = details["message"]
         else:
             self._since.pop(podencryption.CONDITION, None)
         for condition in conditions:
@@ -219,6 +225,8 @@ class NodeStatus:
             "images": [{"names": [image.repo_digest, image.name], "sizeBytes": image.size_bytes} for image in largest],
             "volumesInUse": list(volumes),
         }
+        if messages:
+            status[conditionfields.REPORTED_AS] = conditionfields.annotation(messages)
         changed = status != self._last
         self._last = {**status, "conditions": [dict(condition) for condition in conditions]}
         for condition in conditions:
@@ -227,7 +235,10 @@ class NodeStatus:
 
     def node(self, status: Document) -> Document:
         """Return the Node document with which the agent registers."""
+        status = dict(status)
+        fields = status.pop(conditionfields.REPORTED_AS, "")  # an older member would refuse a new Node with this key
         return {
+            conditionfields.REPORTED_AS: fields,
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {

@@ -8,16 +8,17 @@ An agent reports the ports that its host uses in a condition of its Node, and ne
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
+from typing import ClassVar, Final, Self
 
 from steersman.types import Service
 from steersman.types.meta import Condition
+from steersman_common.conditionfields import ConditionFields
 
 ENABLED: Final = "steersman.io/load-balancer-on-nodes"  # an annotation of the namespace kube-system: "true"
 SERVED_BY_NODES: Final = "ServedByNodes"  # a Service's condition
 # The reasons of that condition.
 SERVED, PORT_CONFLICT, NO_NODE, OTHER_CONTROLLER = "Served", "PortConflict", "NoNode", "OtherController"
-PORTS_IN_USE: Final = "LoadBalancerPortsInUse"  # a Node's condition. Its message is a list such as "80/TCP, 53/UDP".
+PORTS_IN_USE: Final = "LoadBalancerPortsInUse"  # a Node's condition
 PROXY_SERVICE: Final = "kube-system/ingress"  # has the ports of the proxies of Ingresses and Gateways
 # Ports that the cluster itself needs on its hosts: SSH, the control plane's, the agent's, the mesh's.
 RESERVED_PORTS: Final = frozenset((22, 6443, 7443, 7444, 7445, 8472, 9100, 10248, 10250, 15001, 15006))
@@ -37,5 +38,13 @@ def format_ports(ports: Iterable[str]) -> str:
     return ", ".join(sorted(ports))
 
 
-def parse_ports(message: str) -> frozenset[str]:
-    return frozenset(message.split(", "))
+class PortsInUse(ConditionFields, frozen=True):
+    """The ports of LoadBalancer Services that a node's host uses, such as "80/TCP"."""
+
+    TYPE: ClassVar[str] = PORTS_IN_USE
+
+    ports: tuple[str, ...]
+
+    @classmethod
+    def from_old_message(cls, message: str) -> Self:
+        return cls(tuple(message.split(", ")))

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Final, NamedTuple
+from typing import Annotated, ClassVar, Final, NamedTuple, Self
+
+import msgspec
 
 from steersman.types import Node
+from steersman_common.conditionfields import ConditionFields
 
 CONDITION: Final = "PodTrafficEncrypted"  # absent while the cluster does not encrypt
 ENCRYPTING: Final = "WireGuard"
@@ -14,6 +17,7 @@ UNAVAILABLE: Final = "WireGuardUnavailable"  # the status is False
 
 _KEY: Final = r"([A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)"  # 32 bytes in canonical base64
 _MESSAGE: Final = re.compile(rf"key generation ([0-9]{{1,15}}), public keys {_KEY} and {_KEY}")
+_Key = Annotated[str, msgspec.Meta(pattern=rf"\A{_KEY}\Z")]
 
 
 class PublicKeys(NamedTuple):
@@ -26,8 +30,22 @@ class PublicKeys(NamedTuple):
         return f"key generation {self.generation}, public keys {self.keys[0]} and {self.keys[1]}"
 
 
+class PodTrafficEncrypted(ConditionFields, frozen=True):
+    """A node's public keys, and the problem that blocks their rotation."""
+
+    TYPE: ClassVar[str] = CONDITION
+
+    generation: Annotated[int, msgspec.Meta(ge=0, lt=10**15)]
+    keys: tuple[_Key, _Key]
+    rotation_problem: str = ""
+
+    @classmethod
+    def from_old_message(cls, message: str) -> Self | None:
+        match = _MESSAGE.match(message)
+        return cls(int(match[1]), (match[2], match[3]), message.partition("; ")[2]) if match else None
+
+
 def published_keys(node: Node) -> PublicKeys | None:
-    """The keys at the start of the condition's message, or None if the node has published no valid keys."""
-    condition = node.condition(CONDITION)
-    match = _MESSAGE.match(condition.message) if condition is not None and condition.status == "True" else None
-    return PublicKeys(int(match[1]), (match[2], match[3])) if match else None
+    """Return a node's keys, or None if it has published no valid keys."""
+    fields = PodTrafficEncrypted.of(node)
+    return PublicKeys(fields.generation, fields.keys) if fields else None

@@ -18,7 +18,7 @@ from steersman.types.core import NodeAddress
 from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
-from steersman_common import podencryption
+from steersman_common import conditionfields, podencryption
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.ipfamilies import Family, family_of, pod_cidrs
 from steersman_common.labels import ZONE_LABEL
@@ -271,6 +271,9 @@ class NodeDocument(Document, frozen=True):
         ready = [{"type": "Ready", "status": "True"}] if node.ready else []
         keys = podencryption.published_keys(node)
         encrypting = [{"type": podencryption.CONDITION, "status": "True", "message": str(keys)}] if keys else []
+        if keys:
+            fields = podencryption.PodTrafficEncrypted(keys.generation, keys.keys)
+            conditionfields.store(metadata, conditionfields.annotation({fields: str(keys)}))
         short = {
             "apiVersion": cls.API_VERSION,
             "kind": cls.KIND,

@@ -13,6 +13,7 @@ from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
+from steersman_common import conditionfields
 from steersman_common.ipfamilies import pod_cidrs
 from steersman_common.labels import NODE_RESTRICTION
 from steersman_common.nodelabels import may_label
@@ -37,6 +38,7 @@ class _HelloNode(msgspec.Struct):
     metadata: _HelloMetadata
     spec: _HelloSpec = msgspec.field(default_factory=_HelloSpec)
     status: dict[str, Any] = {}
+    condition_fields: str = msgspec.field(default="", name=conditionfields.REPORTED_AS)
 
 
 _hello = msgspec.json.Decoder(_HelloNode)
@@ -55,7 +57,8 @@ async def ensure_node(
         hello = _hello.decode(node_json)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise bad_request(f"cannot parse the Node object in Hello: {error}") from None
-    labels, status_json = hello.metadata.labels, msgspec.json.encode(hello.status)
+    labels = hello.metadata.labels
+    status_json = msgspec.json.encode({**hello.status, conditionfields.REPORTED_AS: hello.condition_fields})
     provider_id = hello.spec.provider_id
     restricted = sorted(key for key in labels if key.startswith(NODE_RESTRICTION))
     if restricted:
@@ -79,6 +82,7 @@ async def ensure_node(
         try:
             if current is None:
                 metadata = {"name": name, "labels": labels}
+                conditionfields.store(metadata, hello.condition_fields)
                 spec = msgspec.to_builtins(hello.spec)
                 body = {
                     "apiVersion": "v1",

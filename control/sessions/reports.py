@@ -33,7 +33,7 @@ from steersman.errors import ApiError, conflict, forbidden, not_found
 from steersman.types import Event, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
-from steersman_common import podencryption
+from steersman_common import conditionfields, podencryption
 from steersman_common.nodebalancer import PORTS_IN_USE
 
 log = logging.getLogger(__name__)
@@ -54,7 +54,7 @@ NODE_CONDITIONS = frozenset(
         "DiskPressure",
         "PIDPressure",
         "MeshReady",
-        "PodNetworkProblem",
+        conditionfields.PodNetworkProblem.TYPE,
         PORTS_IN_USE,
         podencryption.CONDITION,
     }
@@ -375,6 +375,8 @@ def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes
     reported: dict[str, Any] = msgspec.json.decode(status_json)
     body: dict[str, Any] = msgspec.json.decode(cached_node.raw)
     old: dict[str, Any] = body.get("status") or {}
+    fields, old_fields = reported.pop(conditionfields.REPORTED_AS, ""), conditionfields.stored(body["metadata"])
+    conditionfields.store(body["metadata"], fields)
     foreign = [condition for condition in old.get("conditions") or () if condition.get("type") not in NODE_CONDITIONS]
     agent_conditions = [
         condition for condition in reported.get("conditions") or () if condition.get("type") in NODE_CONDITIONS
@@ -385,7 +387,7 @@ def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes
     body["status"] = {**old, **reported, "conditions": [*agent_conditions, *foreign]}
     if not body["status"].get("volumesInUse"):
         body["status"].pop("volumesInUse", None)  # the store omits an empty list
-    if _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
+    if fields == old_fields and _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
         return None
     return pb.UpdateRequest(
         object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=_options(node, 0)

@@ -15,7 +15,7 @@ from net.kernel import wireguard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
-from steersman_common.podencryption import ENCRYPTING, ROTATION_BLOCKED, UNAVAILABLE, PublicKeys
+from steersman_common.podencryption import ENCRYPTING, ROTATION_BLOCKED, UNAVAILABLE, PodTrafficEncrypted, PublicKeys
 
 log = logging.getLogger(__name__)
 
@@ -28,10 +28,11 @@ MAX_NAMES: Final = 3  # the most node names in the condition's message
 
 @dataclass(frozen=True, slots=True)
 class EncryptionStatus:
-    """The reason and message of the node's condition PodTrafficEncrypted."""
+    """The node's condition PodTrafficEncrypted."""
 
     reason: str
     message: str
+    fields: PodTrafficEncrypted | None = None
 
     @property
     def works(self) -> bool:
@@ -89,7 +90,8 @@ class Encryption:
         problem = "" if ready_peers is None else self._rotate(ready_peers, protection.key_rotation_s)
         assert self._keys is not None
         message = f"{self._keys[1]}; {problem}" if problem else str(self._keys[1])
-        self.status = EncryptionStatus(ROTATION_BLOCKED if problem else ENCRYPTING, message)
+        fields = PodTrafficEncrypted(*self._keys[1], problem)
+        self.status = EncryptionStatus(ROTATION_BLOCKED if problem else ENCRYPTING, message, fields)
 
     def _load_keys(self) -> str:
         """Return why this node cannot encrypt, or "" once it has its keys."""

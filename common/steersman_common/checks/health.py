@@ -9,6 +9,7 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2
 from steersman_common import podencryption
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, error, ok, warning
+from steersman_common.conditionfields import PodNetworkProblem
 from steersman_common.relocation import FIND_MEMBERS
 from steersman_common.shell import shell_command
 
@@ -61,9 +62,9 @@ def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
         message = f"{_format_names(unencrypted)}: no WireGuard keys, so the other nodes exchange no pod traffic with it"
         findings.append(error(check, message, "upgrade the agent there, and pass --encrypt-pod-traffic to all members"))
     blocked: dict[str, list[str]] = {}
-    for name, condition in conditions.items():
-        if condition is not None and condition.reason == podencryption.ROTATION_BLOCKED:
-            blocked.setdefault(condition.message.partition("; ")[2], []).append(name)
+    for node in nodes:
+        if node.ready and (fields := podencryption.PodTrafficEncrypted.of(node)) and fields.rotation_problem:
+            blocked.setdefault(fields.rotation_problem, []).append(node.name)
     findings += [
         warning(
             check,
@@ -84,9 +85,8 @@ def _problems(node: Node) -> Iterator[tuple[str, str]]:
         yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", fix
     if ready is not None and ready.status != "Unknown":  # the other conditions of a silent node are out of date
         for condition in node.status.conditions:
-            if condition.status == "True" and condition.type == "PodNetworkProblem":
-                cause, _, fix = condition.message.partition("; ")
-                yield f"{condition.type} ({cause})", fix
+            if condition.type == PodNetworkProblem.TYPE and (problem := PodNetworkProblem.of(node)):
+                yield f"{condition.type} ({problem.cause})", problem.fix
             elif condition.status == "True" and condition.type.endswith(PROBLEM_SUFFIXES):
                 yield f"{condition.type} ({condition.message})", ""
 

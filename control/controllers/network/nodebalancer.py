@@ -31,13 +31,12 @@ from steersman_common.nodebalancer import (
     NO_NODE,
     OTHER_CONTROLLER,
     PORT_CONFLICT,
-    PORTS_IN_USE,
     PROXY_SERVICE,
     RESERVED_PORTS,
     SERVED,
     SERVED_BY_NODES,
+    PortsInUse,
     condition_of,
-    parse_ports,
     port_name,
 )
 
@@ -292,12 +291,12 @@ def _host(node: Node | None) -> Host | None:
         return None
     external = [address.address for address in node.status.addresses if address.type == "ExternalIP"]
     first, *second = filter(None, (family.first((*external, *node.internal_ips)) for family in FAMILIES))
-    in_use = node.condition(PORTS_IN_USE)
+    in_use = PortsInUse.of(node)
     return Host(
         node.name,
         first,
         node.ready,
-        parse_ports(in_use.message) if in_use else frozenset(),
+        frozenset(in_use.ports if in_use else ()),
         node.metadata.labels.get(LB_POOL, ""),
         *second,
     )

@@ -21,6 +21,7 @@ from control.registry.kinds.pods.warnings import of_pod
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman._document import Document
+from steersman_common import conditionfields
 
 NAME = Column("Name", format="name", description="Name of the object")
 AGE = Column("Age", description="Time since the object was created")
@@ -127,7 +128,8 @@ def _validate_node_status(new: Document, old: Document, _problems: ErrorList) ->
 
 
 def _prepare_node_update(new: Document, old: Document) -> None:
-    """Keep the stored podCIDR, podCIDRs and providerID if the update omits them."""
+    """Keep the stored podCIDR, podCIDRs and providerID if the update omits them. Always keep the conditions' fields."""
+    conditionfields.store(new["metadata"], conditionfields.stored(old["metadata"]))
     for name in ("podCIDR", "podCIDRs", "providerID"):
         if name in old.get("spec", {}):
             new.setdefault("spec", {}).setdefault(name, old["spec"][name])

@@ -3,11 +3,21 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from control.sessions.documents import NodeDocument
+from control.sessions.registration import ensure_node
 from control.sessions.reports import node_status_request
+from net.diagnosis import Problem
+from net.encryption.keeper import EncryptionStatus
+from node.nodestatus import HostFacts, NodeStatus
+from node.pressure.settings import PressureSettings
+from node.registration import Registration
 from steersman.types import Node
-from steersman_common.podencryption import CONDITION, PublicKeys, published_keys
+from steersman_common.conditionfields import ANNOTATION, PodNetworkProblem, annotation
+from steersman_common.nodebalancer import PortsInUse
+from steersman_common.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
+from tests.unit.control.sessions.plane import running_plane
 
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))
 
@@ -25,3 +35,49 @@ def test_other_nodes_are_sent_new_keys_but_not_the_rest_of_the_message() -> None
     assert reported(encrypting, str(KEYS._replace(generation=5))).digest != encrypting.digest
     assert reported(encrypting, f"{KEYS}; the rotation is blocked").digest == encrypting.digest
     assert reported(encrypting).digest == plain.digest
+
+
+@pytest.mark.parametrize("by", ["first hello", "later hello", "report"])
+async def test_conditions_are_read_from_their_fields_while_those_are_current(by: str) -> None:
+    facts = HostFacts(4, 8 << 30, 100 << 30, "m", "s", "b", "6.1", "Debian", "amd64")
+    agent = NodeStatus("a", "10.0.0.1", facts, "containerd://1", PressureSettings(), Registration())
+    healthy, _ = agent.document((), [], problem="", now="2026-01-01T00:00:00Z")
+    status, _ = agent.document(
+        (),
+        [],
+        problem="",
+        now="2026-01-01T00:00:00Z",
+        network_problem=Problem("Forwarding", "one; two", "fix it"),
+        ports_in_use={"80/TCP"},
+        encryption=EncryptionStatus("WireGuard", "any wording", PodTrafficEncrypted(*KEYS)),
+    )
+    async with running_plane() as plane:
+        if by != "first hello":
+            await plane.create("Node", "a")
+        if by == "report":
+            assert not (await plane.report("a", node_status_json=msgspec.json.encode(status))).errors
+        else:
+            await ensure_node(
+                plane.client, plane.feeds.nodes, "a", msgspec.json.encode(agent.node(status)), dual_stack=False
+            )
+
+        other_keys = KEYS._replace(generation=5)
+        forged = annotation({PodTrafficEncrypted(*other_keys): "any wording"})
+        await plane.client.patch(Node, "a", {"metadata": {"annotations": {ANNOTATION: forged, "mine": "1"}}})
+        node = await plane.client.get(Node, "a")
+        assert published_keys(node) == KEYS
+        assert PodNetworkProblem.of(node) == PodNetworkProblem("one; two", "fix it")
+        assert PortsInUse.of(node) == PortsInUse(("80/TCP",))
+
+        from_old_member = {"conditions": [{"type": CONDITION, "status": "True", "message": str(other_keys)}]}
+        await plane.client.patch(Node, "a", {"status": from_old_member}, subresource="status", format="merge")
+        assert published_keys(await plane.client.get(Node, "a")) == other_keys
+
+        await plane.report("a", node_status_json=msgspec.json.encode(healthy))
+        assert (await plane.client.get(Node, "a")).metadata.annotations == {"mine": "1"}
+
+
+@pytest.mark.parametrize("value", ["", "[]", "{", annotation({PodTrafficEncrypted(1, ("short", "keys")): "m"})])
+def test_invalid_fields_publish_no_keys(value: str) -> None:
+    status = {"conditions": [{"type": CONDITION, "status": "True", "message": "m"}]}
+    assert published_keys(Node.from_dict({"metadata": {"annotations": {ANNOTATION: value}}, "status": status})) is None
