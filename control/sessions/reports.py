@@ -100,6 +100,7 @@ class StatusWriter:
         self._clock = clock
         self._sleep = sleep
         self._waiting: list[_Intent] = []
+        self._batch_size = MAX_WRITES  # halved after a timeout, so that a slow member still makes progress
         self._written: set[str] = set()  # UIDs of the pods whose status is in the current batch
         self._has_follow_ups = False  # the next batch continues a report, so it does not wait for more reports
         self._ready = asyncio.Event()
@@ -134,7 +135,7 @@ class StatusWriter:
             await self._ready.wait()
             await self._sleep(0 if self._has_follow_ups else WINDOW_S)
             self._has_follow_ups = False
-            batch, self._waiting = self._waiting[:MAX_WRITES], self._waiting[MAX_WRITES:]
+            batch, self._waiting = self._waiting[: self._batch_size], self._waiting[self._batch_size :]
             if not self._waiting:
                 self._ready.clear()
             self._written.clear()
@@ -170,10 +171,13 @@ class StatusWriter:
                 return
             # The store is slow or full, or this member has lost leadership and will soon cancel this task.
             log.warning("%d status writes will be retried: %s", len(writes), error.message)
+            if error.reason == "Timeout":
+                self._batch_size = max(1, len(writes) // 2)
             self._waiting[:0] = written
             self._ready.set()
             await self._sleep(RETRY_S)
             return
+        self._batch_size = min(MAX_WRITES, self._batch_size + 1)
         to_retry = [
             candidate
             for candidate, result in zip(written, results, strict=True)

@@ -213,6 +213,21 @@ async def test_a_log_that_cannot_take_a_status_now_is_asked_again(plane: Plane) 
     assert (await plane.client.get(Pod, "web", "default")).status.phase == "Running"
 
 
+async def test_a_batch_that_times_out_is_retried_in_smaller_batches(plane: Plane, monkeypatch: Any) -> None:
+    pods = [await plane.pod(f"web-{number}") for number in range(8)]
+    batch, sizes = plane.client.batch, []
+
+    async def slow(writes: Any, **options: Any) -> Any:
+        sizes.append(len(writes))
+        if len(writes) > 2 and len(sizes) < 20:
+            raise ApiError("Timeout", "too slow")
+        return await batch(writes, **options)
+
+    monkeypatch.setattr(plane.client, "batch", slow)
+    assert not (await plane.report("node-1", pods=[observed(pod, {"phase": "Running"}) for pod in pods])).errors
+    assert sum(size for size in sizes if size <= 2) == len(pods)
+
+
 async def test_a_status_that_fails_its_whole_batch_costs_the_others_nothing(plane: Plane, monkeypatch: Any) -> None:
     good, bad = await plane.pod("good"), await plane.pod("bad")
     batch = plane.client.batch
