@@ -9,8 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-import msgspec
-
+from control.api.heads import head_of
 from control.registry import Resource, codec
 from control.store.interface import Cause, KeyValue
 from steersman.v1 import objects_pb2 as pb
@@ -22,24 +21,13 @@ _EMPTY: Final = b'{"metadata":{"resourceVersion":"",'
 _START: Final = b'{"metadata":{"resourceVersion":"'
 
 
-class _Metadata(msgspec.Struct, gc=False):
-    uid: str = ""
-
-
-class _Head(msgspec.Struct, gc=False):
-    metadata: _Metadata
-
-
-_head = msgspec.json.Decoder(_Head)
-
-
 def uid_of(value: bytes) -> str:
     """Return `metadata.uid` of a stored object."""
     end = value.find(b'"', codec.SPLICE)
     start = end + 1 + len(_UID_KEY)
     if value.startswith(_UID_KEY, end + 1) and value[start + _UID_LENGTH : start + _UID_LENGTH + 1] == b'"':
         return value[start : start + _UID_LENGTH].decode()
-    return _head.decode(value).metadata.uid
+    return head_of(value).metadata.uid
 
 
 def restamped(value: bytes, revision: int) -> bytes:

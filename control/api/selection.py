@@ -22,12 +22,14 @@ INDEXED: Final[dict[str, dict[str, IndexName]]] = {
 }
 
 
-class _Metadata(msgspec.Struct, gc=False):
+class _Labels(msgspec.Struct, gc=False):
+    """Narrower than `ObjectMeta`, because a list decodes this for every stored object."""
+
     labels: dict[str, str] = {}
 
 
 class _Labelled(msgspec.Struct, gc=False):
-    metadata: _Metadata
+    metadata: _Labels
 
 
 _labelled = msgspec.json.Decoder(_Labelled)

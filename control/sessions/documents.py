@@ -58,11 +58,7 @@ class Document(KubeObject, frozen=True):
         return cls(metadata=_metadata.decode(raw).metadata, raw=raw, digest=hash(raw))
 
 
-class _Metadata(KubeObject, frozen=True):
-    pass
-
-
-_metadata = msgspec.json.Decoder(_Metadata)
+_metadata = msgspec.json.Decoder(KubeObject)
 _pod = msgspec.json.Decoder(Pod)
 _node = msgspec.json.Decoder(Node)
 _claim = msgspec.json.Decoder(PersistentVolumeClaim)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from steersman._document import Document
+
 BUSYBOX: Final = "registry.lab/library/busybox:1.36"
 FRONTEND: Final = "registry.lab/guestbook/frontend"
-Document = dict[str, Any]
 
 
 def pod(

@@ -16,12 +16,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import quote, urlsplit
 
+from steersman._document import Document
 from steersman._tokens import ExecPlugin, IdToken, LoginError, TokenFile, TokenSource
-
-Document = dict[str, Any]
 
 _PATH_KEYS: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"

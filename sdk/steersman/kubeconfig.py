@@ -15,12 +15,11 @@ from typing import Any, Final
 import yaml
 
 from steersman import goyaml
+from steersman._document import Document
 from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2
-
-Document = dict[str, Any]
 
 REST_PORT: Final = 6443
 _LISTS: Final = ("clusters", "users", "contexts")

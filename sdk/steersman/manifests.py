@@ -8,13 +8,12 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final
 
+from steersman._document import Document
 from steersman.goyaml import documents, number
 from steersman.models import Resource
 from steersman.texts import decoded
 from steersman.types import KubeObject
 from steersman.yamlfaults import YamlTextError, place
-
-Document = dict[str, Any]
 
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
 _SURROGATE: Final = re.compile(r"\\u[dD][89a-fA-F]")

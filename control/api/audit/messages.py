@@ -11,11 +11,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-import msgspec
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from control.api.audit.policy import Attributes
+from control.api.heads import head_of
 from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError
@@ -65,20 +65,6 @@ _VERBS: Final = {
 SIMULATE: Final = "/steersman.v1.Simulation/Simulate"
 POD_SUBRESOURCES: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
 _METHOD_OF: Final = {"create": "Create", "update": "Update", "apply": "Apply", "patch": "Patch", "delete": "Delete"}
-
-
-class _Metadata(msgspec.Struct):
-    name: str = ""
-    namespace: str = ""
-
-
-class _Document(msgspec.Struct, rename="camel"):
-    api_version: str = ""
-    kind: str = ""
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
-
-
-_document = msgspec.json.Decoder(_Document)
 
 
 def attributes_of(
@@ -151,10 +137,7 @@ def _target_of(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
     listing = request.list if isinstance(request, pb.DeleteCollectionRequest) else request
     kind: pb.Type | None = getattr(listing, "type", None)
     namespace, name = getattr(listing, "namespace", ""), getattr(listing, "name", "")
-    try:
-        document = _document.decode(request.object.json) if hasattr(request, "object") else _Document()
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        document = _Document()
+    document = head_of(request.object.json if hasattr(request, "object") else b"{}")
     metadata = document.metadata
     try:
         if getattr(request, "subresource", "") in POD_SUBRESOURCES:

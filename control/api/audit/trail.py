@@ -34,6 +34,7 @@ from control.api.audit.policy import (
     Verdict,
 )
 from control.api.audit.sink import AuditLog
+from control.api.heads import head_of
 from control.ca.identity import Caller, user_info
 from control.registry import Resource
 from steersman.clock import Clock, Entropy
@@ -250,7 +251,7 @@ class Entry:
         reference = {
             "resource": attributes.resource,
             "namespace": attributes.namespace,
-            "name": attributes.name or _name_in(self.request),
+            "name": attributes.name or head_of(self.request).metadata.name,
             "apiGroup": attributes.group,
             "apiVersion": attributes.version,
             "subresource": attributes.subresource,
@@ -275,24 +276,6 @@ class Entry:
             if isinstance(item, dict) and isinstance(item.get("metadata"), dict):
                 item["metadata"].pop("managedFields", None)
         return document
-
-
-class _Metadata(msgspec.Struct):
-    name: str = ""
-
-
-class _Named(msgspec.Struct):
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
-
-
-_named = msgspec.json.Decoder(_Named)
-
-
-def _name_in(body: bytes) -> str:
-    try:
-        return _named.decode(body).metadata.name if body else ""
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return ""  # a request with a malformed body is still logged
 
 
 def _micro_time(when: dt.datetime) -> str:

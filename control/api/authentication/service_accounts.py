@@ -24,6 +24,7 @@ from control.ca.identity import ACCOUNT_PREFIX, CREDENTIAL_ID, Caller, service_a
 from control.ca.service_account_keys import ServiceAccountKeys, UnknownKeyError
 from control.store.interface import KeyValue, StoreError
 from steersman.clock import Clock, Entropy, parse_time, rfc3339
+from steersman.types import KubeObject
 
 LEGACY_ISSUER: Final = "kubernetes/serviceaccount"
 
@@ -65,14 +66,8 @@ class Keys(Protocol):
     def keys(self) -> ServiceAccountKeys: ...
 
 
-class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
-    uid: str = ""
-    deletion_timestamp: str = ""
-
-
-class _Object(msgspec.Struct, frozen=True):
-    metadata: _Metadata
-    data: dict[str, str] = {}
+class _Object(KubeObject, frozen=True):
+    data: dict[str, str] = msgspec.field(default_factory=dict)
 
 
 _decoder = msgspec.json.Decoder(_Object)

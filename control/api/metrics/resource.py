@@ -26,6 +26,7 @@ from control.registry.resources import Resource
 from steersman._document import Document
 from steersman.clock import rfc3339
 from steersman.errors import not_found
+from steersman.types import KubeObject, ObjectMeta, OwnerReference
 from steersman.v1 import objects_pb2 as pb
 
 PODS_PER_SLICE: Final = 500  # pods processed before yielding to the event loop: a few milliseconds
@@ -36,33 +37,10 @@ Documents = list[Document]
 Ask = Callable[[pb.GetRequest | pb.ListRequest, Caller], Awaitable[Any]]  # reads on the leader; raises ApiError
 
 
-class _Owner(msgspec.Struct, gc=False):
-    kind: str
-    name: str
-    uid: str
-
-
-class _Metadata(msgspec.Struct, gc=False, rename="camel"):
-    """The fields needed from a pod's or node's document; decoding the rest would cost more."""
-
-    name: str
-    uid: str = ""
-    namespace: str = ""
-    labels: dict[str, str] = {}
-    owner_references: tuple[_Owner, ...] = ()
-
-
-class _Object(msgspec.Struct, gc=False):
-    metadata: _Metadata
-
-
-_object = msgspec.json.Decoder(_Object)
-
-
-def _metadata(context: ApiContext, kind: str, namespace: str, name: str) -> _Metadata | None:
+def _metadata(context: ApiContext, kind: str, namespace: str, name: str) -> ObjectMeta | None:
     """Return the metadata of an object in this member's store."""
     kv = context.store.peek(context.registry.find(kind=kind).key(namespace, name))
-    return _object.decode(kv.value).metadata if kv is not None else None
+    return KubeObject.decode(kv.value).metadata if kv is not None else None
 
 
 class ResourceMetrics(Virtual):
@@ -118,7 +96,7 @@ class ResourceMetrics(Virtual):
         if self._resource is not POD_METRICS or not namespace or not name.startswith(graphs.NAME_PREFIX):
             return None
         records = self._metrics_cache.history.pods_of(namespace, name.removeprefix(graphs.NAME_PREFIX))
-        head = self._head(_Metadata(name, namespace=namespace), self._context.clock.now())
+        head = self._head(ObjectMeta(name=name, namespace=namespace), self._context.clock.now())
         return {**head, "window": "0s", "containers": [], **await graphs.combine(records)}
 
     def _with_history(self, document: Document) -> Document:
@@ -172,7 +150,7 @@ class ResourceMetrics(Virtual):
             "enforced": claim.enforced,
         }
 
-    def _head(self, object_meta: _Metadata, at: dt.datetime) -> Document:
+    def _head(self, object_meta: ObjectMeta, at: dt.datetime) -> Document:
         metadata: Document = {"name": object_meta.name}
         if self._resource.namespaced:
             metadata["namespace"] = object_meta.namespace
@@ -206,7 +184,7 @@ def pod_labels(context: ApiContext) -> Callable[[str, str], dict[str, str] | Non
 def pod_owners(context: ApiContext) -> Owners:
     """Return a function that looks up the UIDs of a pod's owners, including its Deployment or CronJob."""
 
-    def owners_of(kind: str, namespace: str, name: str) -> tuple[_Owner, ...]:
+    def owners_of(kind: str, namespace: str, name: str) -> tuple[OwnerReference, ...]:
         object_meta = _metadata(context, kind, namespace, name)
         return object_meta.owner_references[:MAX_OWNERS] if object_meta is not None else ()
 

@@ -10,24 +10,12 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final, NamedTuple
 
-import msgspec
-
+from control.api.heads import head_of
 from control.api.rest.kubectlsessions import DONE, SESSION_CACHE_SIZE
 from control.insight import helmreleases
 from steersman.v1 import objects_pb2 as pb
 
 MAX_OPERATION_S: Final = 900.0  # an operation that takes longer is assumed to have been killed
-
-
-class _Metadata(msgspec.Struct, rename="camel"):
-    name: str = ""
-    namespace: str = ""
-    resource_version: str = "0"
-    labels: dict[str, str] | None = None
-
-
-class _Document(msgspec.Struct):
-    metadata: _Metadata = msgspec.field(default_factory=_Metadata)
 
 
 class _Operation(NamedTuple):
@@ -36,19 +24,13 @@ class _Operation(NamedTuple):
     began: float
 
 
-_document = msgspec.json.Decoder(_Document)
-
-
 def is_helm(user_agent: str) -> bool:
     return user_agent.lower().startswith("helm/")
 
 
 def is_record(document: bytes) -> bool:
     """Return whether a JSON document is the stored revision of a release."""
-    try:
-        return bool(helmreleases.release_of(_document.decode(document).metadata.name))
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return False
+    return bool(helmreleases.release_of(head_of(document).metadata.name))
 
 
 class HelmSessions:
@@ -76,7 +58,7 @@ class HelmSessions:
         """Begin or end an operation, if the written object is a stored Helm release."""
         if response.outcome not in DONE or not is_record(response.object.json):
             return
-        metadata = _document.decode(response.object.json).metadata
+        metadata = head_of(response.object.json).metadata
         key = (user, metadata.namespace, helmreleases.release_of(metadata.name))
         pending = response.outcome != pb.WriteResponse.DELETED and helmreleases.is_pending(metadata.labels or {})
         is_open = key in self._open and self._open[key].record == metadata.name

@@ -11,8 +11,7 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from typing import Final
 
-import msgspec
-
+from control.api.heads import head_of
 from control.ca.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
@@ -24,17 +23,6 @@ DONE: Final = (
     pb.WriteResponse.DELETED,
     pb.WriteResponse.DELETING,
 )
-
-
-class _Metadata(msgspec.Struct):
-    resourceVersion: str = "0"  # noqa: N815 - the JSON field name
-
-
-class _Document(msgspec.Struct):
-    metadata: _Metadata
-
-
-_document = msgspec.json.Decoder(_Document)
 
 
 class KubectlSessions:
@@ -62,5 +50,5 @@ class KubectlSessions:
         if len(self._first) >= SESSION_CACHE_SIZE:
             self._first.popitem(last=False)
         # A creation returns only the document, which contains the revision.
-        revision = response.object.revision or int(_document.decode(response.object.json).metadata.resourceVersion)
+        revision = response.object.revision or int(head_of(response.object.json).metadata.resource_version)
         self._first[caller.user, session] = revision
