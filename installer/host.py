@@ -24,6 +24,14 @@ class InstallError(Exception):
     """The installation cannot continue. The message says why, and what to do."""
 
 
+class CommandError(InstallError):
+    """A program exited with an error, after it printed `output`."""
+
+    def __init__(self, words: list[str], output: str) -> None:
+        super().__init__(f"`{shlex.join(words)}` failed: {output}")
+        self.output = output
+
+
 @dataclass(frozen=True, slots=True)
 class Layout:
     """Where Steersman's files are on a host."""
@@ -223,5 +231,5 @@ def run(*command: str | Path, check: bool = True) -> str:
             raise InstallError(f"cannot run {words[0]}: {error.strerror}") from None
         return ""
     if check and done.returncode != 0:
-        raise InstallError(f"`{shlex.join(words)}` failed: {(done.stderr or done.stdout).strip()[-2000:]}")
+        raise CommandError(words, (done.stderr or done.stdout).strip()[-2000:])
     return done.stdout

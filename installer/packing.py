@@ -30,7 +30,7 @@ import steersman
 import steersman_cli
 import steersman_common
 import steersman_servers
-from installer.host import InstallError, run
+from installer.host import CommandError, InstallError, run
 from installer.hostfacts import PYTHONS
 from steersman.version import VERSION
 
@@ -221,9 +221,10 @@ def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> Non
         requirements.write_text("\n".join(" --hash=".join([pin, *hashes]) for pin, hashes in entries))
         try:
             run(*pip, "--dest", wheels, "--require-hashes", "--requirement", requirements)
-        except InstallError as error:
-            reason = str(error).partition("` failed: ")[2]
-            raise InstallError(f"pip cannot download the packages of {lock_file.name} for {target}: {reason}") from None
+        except CommandError as error:
+            raise InstallError(
+                f"pip cannot download the packages of {lock_file.name} for {target}: {error.output}"
+            ) from None
         for wheel in Path(wheels).glob("*.whl"):
             _unpack_wheel(wheel, site)
 

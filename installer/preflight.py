@@ -151,9 +151,7 @@ def check_host(host: Host, required: hostfacts.Requirements, agent: Flags | None
 def _node_findings(host: Host, agent: Flags, ranges: Flags) -> Iterator[Finding]:
     machine = system_checks.read()
     findings = host_checks.check(machine, host.layout.data, runtime.images_directory(), SystemClock(), has_peers=False)
-    yield from (
-        finding for finding in findings if "inotify" not in finding.message
-    )  # the installer raises those limits
+    yield from (finding for finding in findings if finding.check != "inotify")  # the installer raises those limits
     yield from runtime.judge(runtime.read(), machine)
     if not agent.get("--envoy-path"):
         yield from envoy.check()

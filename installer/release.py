@@ -15,7 +15,7 @@ from typing import Final
 
 from installer import interpreter, packing, units
 from installer.flags import Flags
-from installer.host import Host, InstallError, run
+from installer.host import CommandError, Host, InstallError, run
 from installer.packing import Release
 
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
@@ -89,8 +89,8 @@ def check_flags(directory: Path, unit: str, flags: Flags) -> None:
         )
     try:
         run(program, "run", *flags.words, "--help")
-    except InstallError as error:
-        reason = str(error).splitlines()[-1].rpartition("` failed: ")[2]
+    except CommandError as error:
+        reason = error.output.rpartition("\n")[2]
         raise InstallError(
             f"{program.name} of release {directory.name} does not accept this host's flags, so it was not started: {reason}. "
             "Remove an unknown flag with `steer cluster init --unset` or `steer cluster join --unset`, or from the inventory"

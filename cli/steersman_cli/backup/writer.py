@@ -115,7 +115,7 @@ class ObjectWriter:
         except ApiError as error:
             if error.reason != "Invalid" or objects.core_kind(document) != "Service":
                 raise
-            ports = "nodeport" in error.message.lower()
+            ports = any(cause.field.endswith(("nodePort", "healthCheckNodePort")) for cause in error.causes)
             reduced = objects.without_addresses(document, cluster_ip=not ports, node_ports=ports)
             if reduced == document:
                 raise

@@ -22,6 +22,7 @@ from control.api.pythonpolicies.process import PolicyError, PolicyProcess, Sandb
 from control.registry import Resource
 from control.store.interface import Watch
 from steersman._document import Document
+from steersman.errors import Cause
 
 log = logging.getLogger("control.policies")
 
@@ -167,7 +168,9 @@ class PythonPolicies:
             for policy, function in self._functions_for(request.resource, "validate"):
                 reason = await self._call(policy, function, request)
                 if reason:
-                    raise request.forbidden(f"policy {policy.name!r} ({function['name']}): {reason}")
+                    error = request.forbidden(f"policy {policy.name!r} ({function['name']}): {reason}")
+                    error.causes = (Cause("PythonPolicy", str(reason)),)
+                    raise error
         if self._following.concerns(request.resource):
             await self._following.validate(request, view, answers)
 

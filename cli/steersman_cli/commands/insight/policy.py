@@ -125,7 +125,9 @@ async def count_rejections(copy: Simulation, document: Document) -> Counter[str]
             try:
                 warnings = await _dry_run_create(copy.client, item)
             except ApiError as error:
-                if "policy '" in error.message:
+                if reasons := [cause.message for cause in error.causes if cause.reason == "PythonPolicy"]:
+                    refused.update(reasons)
+                elif "policy '" in error.message:  # members before 0.5.0 give no cause
                     refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
                 continue
             failed = next((text for text in warnings if "was not heeded" in text), "")
