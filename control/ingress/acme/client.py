@@ -20,6 +20,7 @@ from acme import challenges, client, crypto_util, errors, messages
 from cryptography.hazmat.primitives import serialization
 from josepy.jwa import ES256
 from josepy.jwk import JWKEC
+from requests.adapters import HTTPAdapter
 
 from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, new_key
 from control.ingress.acme.settings import AcmeSettings
@@ -56,6 +57,18 @@ class _Network(client.ClientNetwork):
         return super().post(*args, **kwargs)
 
 
+class _Adapter(HTTPAdapter):
+    """Verifies servers with the given context. urllib3's own rejects many private CAs since Python 3.13."""
+
+    def __init__(self, context: ssl.SSLContext) -> None:
+        super().__init__()
+        self._context = context
+
+    def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(*args, **kwargs)
+        return host, {**pool, "ssl_context": self._context}
+
+
 class Account:
     """The cluster's account at the CA. It is registered with the first order, and again after any failure."""
 
@@ -71,6 +84,10 @@ class Account:
             user_agent=f"steersman/{VERSION}",
             timeout=REQUEST_TIMEOUT_S,
         )
+        # This context starts without CAs. requests adds those of `verify_ssl`.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        self._network.session.mount("https://", _Adapter(context))
         self._client: client.ClientV2 | None = None
 
     def close(self) -> None:

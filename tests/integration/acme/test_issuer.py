@@ -155,3 +155,23 @@ async def test_a_rate_limit_carries_the_time_that_the_ca_asks_for(pki, header, s
             await account.order(["shop.example"], lambda _challenges: asyncio.sleep(0))
         account.close()
     assert refused.value.retry_after_s == seconds
+
+
+@pytest.mark.parametrize(
+    ("trusted", "outcome"), [("ca_certificate", "reached"), ("certificate", "reached"), ("", "(?i)certificate")]
+)
+async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome):
+    """With urllib3's own settings, a certificate that is not a root is trusted only since Python 3.13."""
+
+    async def refuse(_request):
+        problem = {"type": "urn:ietf:params:acme:error:malformed", "detail": "reached"}
+        return web.json_response(problem, status=400, content_type="application/problem+json")
+
+    [port], tls = free_ports(1), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(pki.certificate, pki.key)
+    settings = AcmeSettings("a@example.com", f"https://127.0.0.1:{port}/dir", getattr(pki, trusted, None))
+    account = Account(settings, new_key(), CLOCK)
+    async with serving(refuse, port, tls):
+        with pytest.raises(OrderError, match=outcome):
+            await account.order(["shop.example"], lambda _challenges: asyncio.sleep(0))
+        account.close()
