@@ -158,13 +158,13 @@ async def test_a_rate_limit_carries_the_time_that_the_ca_asks_for(pki, header, s
 
 
 @pytest.mark.parametrize(
-    ("trusted", "outcome"), [("ca_certificate", "reached"), ("certificate", "reached"), ("", "(?i)certificate")]
+    ("trusted", "outcome"), [("ca_certificate", "over TLS"), ("certificate", "over TLS"), ("", "(?i)certificate")]
 )
 async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome):
     """With urllib3's own settings, a certificate that is not a root is trusted only since Python 3.13."""
 
     async def refuse(_request):
-        problem = {"type": "urn:ietf:params:acme:error:malformed", "detail": "reached"}
+        problem = {"type": "urn:ietf:params:acme:error:malformed", "detail": "over TLS"}
         return web.json_response(problem, status=400, content_type="application/problem+json")
 
     [port], tls = free_ports(1), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

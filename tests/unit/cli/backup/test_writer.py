@@ -1,0 +1,32 @@
+"""A restored Service gives up only the address that is taken."""
+
+from contextlib import nullcontext
+
+import pytest
+
+from steersman_cli.backup.writer import ObjectWriter
+from tests.unit.control.sessions.plane import running_plane
+
+
+def service(name, address, node_port):
+    spec = {"type": "NodePort", "clusterIP": address, "ports": [{"port": 80, "nodePort": node_port}]}
+    return {
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name, "namespace": "default", "uid": name},
+        "spec": spec,
+    }
+
+
+@pytest.mark.parametrize(
+    ("address", "node_port", "kept"), [("10.96.0.50", 30002, (False, True)), ("10.96.0.51", 30001, (True, False))]
+)
+async def test_the_name_of_a_service_does_not_decide_which_address_it_loses(address, node_port, kept):
+    async with running_plane() as plane:
+        await plane.client.create(service("other", "10.96.0.50", 30001))
+        saved, warnings = service("web-nodeport", address, node_port), []
+        writer = ObjectWriter(plane.client, warnings.append)
+        await writer.write_all([saved], {}, lambda _document: nullcontext())
+        spec = (await writer.current(saved))["spec"]
+    assert (spec["clusterIP"] == address, spec["ports"][0]["nodePort"] == node_port) == kept
+    assert len(warnings) == 1
