@@ -11,7 +11,8 @@ from pathlib import Path
 
 import click
 
-from tests.vm.guest import CLONE, Guest, working_tree
+from tests.vm.guest import Guest
+from tests.vm.workstation import Workstation
 
 SCENARIOS = sorted(path.stem for path in Path(__file__).with_name("scenarios").glob("*.py"))
 
@@ -25,27 +26,29 @@ SCENARIOS = sorted(path.stem for path in Path(__file__).with_name("scenarios").g
 @click.option("--down", is_flag=True, help="Only remove a guest that was kept.")
 def main(scenario: str, selected: tuple[str, ...], keep: bool, shell: bool, monitor: str | None, down: bool) -> None:
     """Run all steps of a scenario in a new guest, or the named steps on a guest that was kept."""
-    guest = Guest()
+    module = import_module(f"tests.vm.scenarios.{scenario}")
+    guest: Guest | Workstation = getattr(module, "DRIVER", Guest)()
     if down:
         guest.destroy()
         return
     if (shell or monitor or (selected and "boot" not in selected)) and not guest.pid():
         raise click.UsageError(f"no guest is running: start one with `scripts/check-host {scenario} boot`")
     if shell:
-        command = guest.ssh()
+        command = guest.shell()
         os.execvp(command[0], command)
     if monitor:
+        if not isinstance(guest, Guest):
+            raise click.UsageError("libvirt has the monitors of Vagrant's machines: use virsh in --shell")
         print(guest.monitor(monitor))
         return
-    module = import_module(f"tests.vm.scenarios.{scenario}")
 
-    def boot(guest: Guest) -> None:
+    def boot(guest: Guest | Workstation) -> None:
         """A fresh guest boots."""
         guest.create(module.MACHINE)
 
-    def checkout(guest: Guest) -> None:
+    def checkout(guest: Guest | Workstation) -> None:
         """The user's clone has the latest changes of this working tree."""
-        guest.run(f"tar --extract --directory {CLONE}", stdin=working_tree())
+        guest.update_checkout()
 
     steps = {step.__name__: step for step in (boot, *([checkout] if selected else []), *module.STEPS)}
     if unknown := set(selected) - set(steps):

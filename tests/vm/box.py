@@ -1,4 +1,4 @@
-"""The disks of Vagrant's machines: as an `image_directory` for scripts/check-vm, or as the box of scripts/build-box."""
+"""The disks of Vagrant's machines: as an `image_directory` for the tests, or as the box of scripts/build-box."""
 
 from __future__ import annotations
 

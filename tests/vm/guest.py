@@ -23,6 +23,14 @@ T = TypeVar("T")
 USER, HOSTNAME, ADDRESS = "alice", "node-1", "10.0.2.15"
 CLONE = f"/home/{USER}/steersman"
 MEMORY_MIB = 4096
+SSH = (
+    "ssh",
+    "-Fnone",
+    "-oStrictHostKeyChecking=no",
+    "-oUserKnownHostsFile=none",
+    "-oLogLevel=ERROR",
+    "-oBatchMode=yes",
+)
 SSH_PORT = 2222
 FORWARDED_PORTS = {SSH_PORT: 22, 6443: 6443, 7443: 7443}  # from the workstation's loopback address
 PATIENCE_S = 1800.0  # for one command or one wait, on an emulated CPU of a busy machine
@@ -90,6 +98,28 @@ def wait_for(condition: Callable[[], T], what: str) -> T:
     return answer
 
 
+def stream(command: Sequence[str], stdin: bytes = b"") -> tuple[int, str]:
+    """Run a command, and return its exit code and standard output. Both output streams are also printed."""
+    lines = []
+    with tempfile.TemporaryFile() as file:
+        file.write(stdin)
+        file.seek(0)
+        with subprocess.Popen(command, stdin=file, stdout=subprocess.PIPE, errors="replace") as process:
+            for line in process.stdout or ():
+                print(line.rstrip("\n"), flush=True)
+                lines.append(line)
+    return process.returncode, "".join(lines).strip()
+
+
+def running_pid(pid_file: Path) -> int:
+    """The ID in the file, if that process's command line names the file's directory. Otherwise 0."""
+    try:
+        pid = int(pid_file.read_text())
+        return pid if bytes(pid_file.parent) in Path(f"/proc/{pid}/cmdline").read_bytes() else 0
+    except (OSError, ValueError):
+        return 0
+
+
 class Guest:
     """All state is in one directory, so a later run can attach to a guest that was kept."""
 
@@ -120,6 +150,12 @@ class Guest:
         image.seed(self._seed, HOSTNAME, {})  # should cloud-init ever run, it looks for no metadata service
         self.switch_on()
 
+    def update_checkout(self) -> None:
+        self.run(f"tar --extract --directory {CLONE}", stdin=working_tree())
+
+    def shell(self) -> list[str]:
+        return self.ssh()
+
     def offer(self, suite: str, packages: Sequence[str]) -> None:
         """Serve a Debian release with these packages, and the wheels for its Python, instead of any earlier ones."""
         self.world.publish(names.DEBIAN_MIRROR, mirror.debian(suite, packages))
@@ -133,11 +169,7 @@ class Guest:
 
     def pid(self) -> int:
         """QEMU's process ID, or 0 if the guest is off."""
-        try:
-            pid = int(self._pid_file.read_text())
-            return pid if bytes(self._pid_file) in Path(f"/proc/{pid}/cmdline").read_bytes() else 0
-        except (OSError, ValueError):
-            return 0
+        return running_pid(self._pid_file)
 
     def switch_on(self) -> None:
         forwards = [f"hostfwd=tcp:127.0.0.1:{outer}-:{inner}" for outer, inner in FORWARDED_PORTS.items()]
@@ -186,39 +218,17 @@ class Guest:
 
     def ssh(self, *arguments: str, user: str = USER) -> list[str]:
         """The command line of ssh. All commands of a user share one login, because logging in is slow."""
-        options = {
-            "StrictHostKeyChecking": "no",
-            "UserKnownHostsFile": "/dev/null",
-            "LogLevel": "ERROR",
-            "BatchMode": "yes",
-            "ControlMaster": "auto",
-            "ControlPath": "/run/ssh-%r",  # the workstation's own /run
-            "ControlPersist": "yes",
-        }
-        settings = [f"-o{name}={value}" for name, value in options.items()]
-        login = ["-F", "none", "-i", str(self._keys / "key"), "-p", str(SSH_PORT), "-l", user]
-        return self.world.command(["ssh", *settings, *login, "127.0.0.1", *arguments])
+        shared = ("-oControlMaster=auto", "-oControlPersist=yes", "-oControlPath=/run/ssh-%r")  # the workstation's /run
+        login = ["-i", str(self._keys / "key"), "-p", str(SSH_PORT), "-l", user]
+        return self.world.command([*SSH, *shared, *login, "127.0.0.1", *arguments])
 
     def run(self, script: str, *, user: str = USER, stdin: bytes = b"", check: bool = True) -> str:
         """Run a script in the user's shell, and return its standard output. Both streams are also printed."""
         print(f"{user}$ {script.strip()}", flush=True)
         command = self.ssh(f"bash -e -o pipefail -c {shlex.quote(script)}", user=user)
-        lines = []
-        with tempfile.TemporaryFile() as file:
-            file.write(stdin)
-            file.seek(0)
-            with subprocess.Popen(
-                ["timeout", "--foreground", str(PATIENCE_S), *command],
-                stdin=file,
-                stdout=subprocess.PIPE,
-                errors="replace",
-            ) as process:
-                assert process.stdout is not None
-                for line in process.stdout:
-                    print(line.rstrip("\n"), flush=True)
-                    lines.append(line)
-        assert not check or process.returncode == 0, f"`{script.strip()}` exited with code {process.returncode}"
-        return "".join(lines).strip()
+        status, output = stream(["timeout", "--foreground", str(PATIENCE_S), *command], stdin)
+        assert not check or status == 0, f"`{script.strip()}` exited with code {status}"
+        return output
 
     def log_out(self, user: str = USER) -> None:
         subprocess.run(self.ssh("-O", "exit", user=user), capture_output=True, check=False)

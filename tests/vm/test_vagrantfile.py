@@ -19,7 +19,7 @@ import yaml
 
 from installer.packing import SERVER_PACKAGES
 from tests.vm import workstation
-from tests.vm.workstation import ROOT
+from tests.vm.cache import ROOT
 
 PRELUDE = f"""
 require "vagrant"
