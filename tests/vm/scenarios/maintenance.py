@@ -2,8 +2,8 @@
 
 The updates are those to Debian 13's packages.
 
-Each step adds its numbers to build/maintenance.txt. The guest keeps Debian 12's kernel, because an emulated CPU would
-need longer for a kernel package than for all the others. For the same reason, the node has a long lease.
+Each step adds its numbers to build/maintenance.txt. The node has a long lease, because the CPU is emulated.
+For an upgrade in one go, leave out the steps from `libc` to `systemd`.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ MACHINE = Machine(
         "etc/needrestart/conf.d/unattended.conf": "@nrconf{qw(restart kernelhints ucodehints)} = ('a', 0, 0);\n",
         "etc/dpkg/dpkg.cfg.d/emulation": "force-unsafe-io\n"
         + "".join(f"path-exclude=/usr/share/{name}/*\n" for name in ("doc", "locale", "man")),
-        "etc/initramfs-tools/update-initramfs.conf": "update_initramfs=no\n",
+        "etc/initramfs-tools/update-initramfs.conf": "update_initramfs=no\n",  # a new kernel still gets one
+        "etc/initramfs-tools/conf.d/emulation": "MODULES=dep\nCOMPRESSLEVEL=1\n",
     },
     script="""
 apt-mark manual iproute2 procps dbus
 apt-get purge --yes --autoremove apt-listchanges bash-completion bind9-host cloud-init curl man-db manpages nano \
   netplan.io pciutils polkitd reportbug screen ssh-import-id tcpdump unattended-upgrades vim vim-tiny
-apt-mark hold linux-image-amd64 restic $(dpkg --get-selections 'grub*' 'shim*' | cut -f1)
 sed -i /efi/d /etc/fstab  # on a busy machine, Debian 12 gives up waiting for that partition
 systemctl mask e2scrub_reap systemd-binfmt
 apt-mark auto containerd crun nftables  # as if they had come with a Docker that was removed later
@@ -71,8 +71,7 @@ def applications(guest: Guest) -> None:
 
 def libc(guest: Guest) -> None:
     """libc is updated, and needrestart restarts the servers but not the pods."""
-    guest.offer("trixie", MACHINE.packages)
-    _root(guest, f"rm -r /var/lib/apt/lists; {APT} update")
+    _offer_debian_13(guest)
     with _measured(guest, "libc"):
         output = _root(guest, f"{APT} install libc6 2>&1")
         assert all(f"{unit}.service" in output for unit in ("containerd", "steersman-control", "steersman-node"))
@@ -116,12 +115,15 @@ def firewall(guest: Guest) -> None:
 
 
 def distribution(guest: Guest) -> None:
-    """All other packages are upgraded from Debian 12 to 13."""
+    """All other packages are upgraded from Debian 12 to 13, with the kernel and the boot loader."""
+    _offer_debian_13(guest)
+    _root(guest, "mountpoint /boot/efi || mount /dev/vda15 /boot/efi")
     with _measured(guest, "distribution"):
         upgrade = f"{APT} full-upgrade; echo $? >/run/upgraded"
         _root(guest, f"setsid --fork sh -c {shlex.quote(upgrade)} >/var/log/upgrade 2>&1")
         _read(guest, "timeout 3h sh -c 'until [ -s /run/upgraded ]; do sleep 10; done'")  # too long for `Guest.run`
         _root(guest, "tail -n 50 /var/log/upgrade; grep -x 0 /run/upgraded; grep trixie /etc/os-release")
+        _root(guest, "grep ' and 0 not upgraded' /var/log/upgrade")
 
 
 def cleanup(guest: Guest) -> None:
@@ -136,6 +138,7 @@ def reboot(guest: Guest) -> None:
     with _measured(guest, "reboot", may_fail=True, restarts_pods=True):
         guest.reboot()
         _forward_port(guest)
+    assert "deb13" in guest.run("uname -r")
 
 
 def python(guest: Guest) -> None:
@@ -193,6 +196,11 @@ def _measured(guest: Guest, step: str, *, may_fail: bool = False, restarts_pods:
     files = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/cpu.max", "/proc/1/attr/current")
     limits = wait_for(lambda: _kubectl(guest, "exec", "web", "--", "cat", *files), "the limits are read")
     assert limits.splitlines() == [str(64 << 20), "100000 100000", "steersman-default (enforce)"]
+
+
+def _offer_debian_13(guest: Guest) -> None:
+    guest.offer("trixie", MACHINE.packages)
+    _root(guest, f"rm -r /var/lib/apt/lists; {APT} update")
 
 
 def _settle(guest: Guest) -> None:
