@@ -30,10 +30,10 @@ from typing import Any
 
 from steersman.types import Pod
 from steersman_common.localvolumes import DEFAULT_PARENT, LAYOUT
-from tests.e2e.raised import Document, Lab, eventually, own_topology, pod, uptime
+from tests.e2e.raised import POLL_S, Document, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (
-    "i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep 0.05; do i=$((i+1)); "
+    f"i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep {POLL_S / 2}; do i=$((i+1)); "
     "echo $i >>/data/rows && sync -d /data/rows && echo $i; done"
 )
 MOVE_S = 20.0  # promised in docs/operating/storage.md
