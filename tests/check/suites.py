@@ -48,7 +48,7 @@ def _marked(suite: str) -> list[str]:
     return [file for file, markers in on_demand().items() if markers.suite == suite and "guest" not in markers.needs]
 
 
-_SCENARIOS = sorted(path.stem for path in ROOT.glob("tests/vm/scenarios/*.py"))
+_SCENARIOS = sorted(path.stem for path in ROOT.glob("tests/vm/scenarios/*.py") if path.stem != "vagrant")
 _SITE = "tests/provisioning/test_site.py"
 _UPGRADES = "python -u -m tests.provisioning.upgrades"
 _APISERVER = '"$(command -v kube-apiserver)"'
@@ -180,7 +180,7 @@ _SUITES = (
     Suite(
         "vm",
         "The Vagrantfile, and a real vagrant up",
-        ("scripts/check-vm", "tests/vm/test_vagrantfile.py"),
+        ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py"),
         duration="90 min",
     ),
 )

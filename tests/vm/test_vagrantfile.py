@@ -1,6 +1,6 @@
 """The Vagrantfile and scripts/vagrant on simulated workstations, with the real Vagrant and without virtual machines.
 
-These tests need Vagrant and its libvirt plugin, so `scripts/check-vm` runs them instead of `./check`.
+These tests need Vagrant and its libvirt plugin, so only `./check vm` runs them.
 """
 
 from __future__ import annotations
