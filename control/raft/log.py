@@ -9,18 +9,28 @@
 - `applied`: handed out to the state machine. Never beyond min(commit, stable).
 
 Entries stay in memory, so that sending old entries to a follower never waits for the disk. The node's snapshot policy
-limits their number.
+limits their number. Applied entries are compressed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from control.raft.messages import Entry, SnapshotMeta, size
+import msgspec
+
+from control.raft.compression import BLOCK_BYTES, Block
+from control.raft.messages import ENTRY_OVERHEAD_BYTES, Entry, EntryKind, SnapshotMeta, size
 
 
 class LostEntriesError(Exception):
     """The disk has lost entries that the member had acknowledged to the leader."""
+
+
+class _CompressedEntry(msgspec.Struct, frozen=True, gc=False):
+    term: int
+    kind: EntryKind
+    block: Block
+    position: int
 
 
 class Log:
@@ -28,10 +38,12 @@ class Log:
 
     def __init__(self, snapshot: SnapshotMeta, entries: Sequence[Entry] = ()) -> None:
         """Initialize the log from the stored snapshot and entries, which may overlap."""
-        self._entries: list[Entry] = list(entries)
-        if self._entries and self._entries[0].index <= snapshot.index:
-            base = self._entries.pop(0)
-            self.offset, self.offset_term = base.index, base.term
+        self._entries: list[Entry | _CompressedEntry] = list(entries)
+        self._to_compress: list[Entry] = []  # the most recently applied entries
+        self._to_compress_bytes = 0
+        if entries and entries[0].index <= snapshot.index:
+            del self._entries[0]
+            self.offset, self.offset_term = entries[0].index, entries[0].term
         else:
             self.offset, self.offset_term = snapshot.index, snapshot.term
         self.stable = self.last_index
@@ -59,13 +71,22 @@ class Log:
 
     def slice(self, after: int, upto: int, max_bytes: int) -> tuple[Entry, ...]:
         """Return the entries in (`after`, `upto`], limited to `max_bytes`. The first entry may exceed the limit."""
-        entries = self._entries[after - self.offset : upto - self.offset]
+        entries: list[Entry] = []
         total = 0
-        for count, entry in enumerate(entries):
+        for index in range(after + 1, min(upto, self.last_index) + 1):
+            entry = self._entry(index)
             total += size(entry)
-            if total > max_bytes and count > 0:
-                return tuple(entries[:count])
+            if total > max_bytes and entries:
+                break
+            entries.append(entry)
         return tuple(entries)
+
+    def _entry(self, index: int) -> Entry:
+        assert index > self.offset
+        entry = self._entries[index - self.offset - 1]
+        if isinstance(entry, _CompressedEntry):
+            return Entry(index, entry.term, entry.block.value(entry.position), entry.kind)
+        return entry
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Add entries right after the last one."""
@@ -116,7 +137,7 @@ class Log:
 
     def unstable(self) -> tuple[Entry, ...]:
         """Entries that are not on the disk yet."""
-        return tuple(self._entries[self.stable - self.offset :])
+        return tuple(map(self._entry, range(self.stable + 1, self.last_index + 1)))
 
     def stable_to(self, index: int, term: int) -> None:
         """Mark entries up to (`index`, `term`) as durable, unless they were replaced during the write."""
@@ -130,7 +151,19 @@ class Log:
             return ()
         entries = self.slice(self.applied, upto, max_bytes)
         self.applied = entries[-1].index
+        for entry in entries:
+            if self._to_compress_bytes >= BLOCK_BYTES:
+                self._compress()
+            self._to_compress.append(entry)
+            self._to_compress_bytes += size(entry)
         return entries
+
+    def _compress(self) -> None:
+        entries = [entry for entry in self._to_compress if entry.index > self.offset]
+        block = Block([entry.data for entry in entries])
+        for position, entry in enumerate(entries):
+            self._entries[entry.index - self.offset - 1] = _CompressedEntry(entry.term, entry.kind, block, position)
+        self._to_compress, self._to_compress_bytes = [], 0
 
     def restore(self, snapshot: SnapshotMeta) -> None:
         """Replace the whole log with a snapshot."""
@@ -151,7 +184,10 @@ class Log:
         """Return the compaction index that retains at most `max_entries` and `max_bytes` up to `before`."""
         index, total = before, 0
         while index > self.offset and before - index < max_entries:
-            total += size(self._entries[index - self.offset - 1])
+            entry = self._entries[index - self.offset - 1]
+            total += (
+                size(entry) if isinstance(entry, Entry) else entry.block.length(entry.position) + ENTRY_OVERHEAD_BYTES
+            )
             if total > max_bytes:
                 break
             index -= 1

@@ -41,7 +41,7 @@ class History:
         writes: list[PastWrite] = []
         version = self._state.version(key)
         while version is not None and not (limit and len(writes) == limit):
-            writes.append(PastWrite(version.kv, version.deleted, version.cause, to_datetime(version.time)))
+            writes.append(PastWrite(version.read(), version.deleted, version.cause, to_datetime(version.time)))
             version = version.previous
         return writes
 

@@ -10,14 +10,15 @@ keys are in separate sorted sets, so the history does not slow down reads of the
 
 A `Budget` limits the history by age, number of revisions and bytes. Compacting a revision unlinks the versions that it
 replaced and drops its tombstones, at a cost of O(1) per write. The latest revision is never compacted.
+Replaced values and tombstones are compressed. The budget counts their original size.
 
 Invariants:
 - The state depends only on the commands applied. Time comes from the commands, and no retained revision is dated
   later than the next one.
 - A read at any revision in (compacted, revision] returns what a read returned when that revision was the latest.
-- Readers share versions, so versions are immutable, with three exceptions. Compaction clears the `previous` link, a
-  value that could not be decrypted is replaced by its plaintext when the encryption key arrives, and `_set_time` corrects
-  the times of a wrong clock.
+- Readers share versions, so versions are immutable, with four exceptions. Compaction clears the `previous` link, an old
+  value is compressed, a value that could not be decrypted is replaced by its plaintext when the encryption key arrives, and
+  `_set_time` corrects the times of a wrong clock.
 
 `restore` verifies each chunk of a snapshot, and the snapshot as a whole, before it replaces the state. A damaged
 snapshot raises `SnapshotDamagedError` and leaves the state unchanged.
@@ -29,9 +30,11 @@ import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import islice
+from typing import cast
 
 import msgspec
 
+from control.raft.compression import BLOCK_BYTES, Block
 from control.store import snapshot
 from control.store.interface import (
     Cause,
@@ -62,14 +65,33 @@ Encrypt = Callable[[str, bytes], bytes]  # (key, plaintext) -> stored value
 Decrypt = Callable[[str, bytes, int], bytes]  # (key, stored value, revision of the write) -> plaintext
 
 
+class CompressedKeyValue(msgspec.Struct, frozen=True, gc=False):
+    """A `KeyValue` in the history."""
+
+    key: str
+    create_revision: int
+    mod_revision: int
+    block: Block
+    position: int
+
+    @property
+    def value(self) -> bytes:
+        return self.block.value(self.position)
+
+
 class Version(msgspec.Struct, gc=False):
     """The state of a key from one revision on, with the cause of the change."""
 
-    kv: KeyValue  # in a tombstone, the value is the final state for watchers, or b""
+    kv: KeyValue | CompressedKeyValue  # in a tombstone, the value is the final state for watchers, or b""
     deleted: bool
     cause: Cause
     time: int  # milliseconds since the epoch, by the clock of the proposing member
     previous: Version | None  # the replaced version; None for a new key, or after compaction
+
+    def read(self) -> KeyValue:
+        """Return the state, decompressed if necessary."""
+        kv = self.kv
+        return kv if type(kv) is KeyValue else KeyValue(kv.key, kv.value, kv.create_revision, kv.mod_revision)
 
 
 class Budget(msgspec.Struct, frozen=True):
@@ -80,7 +102,7 @@ class Budget(msgspec.Struct, frozen=True):
 
     age_s: float = 3600.0  # how far back `--at` and `steer why` can look; watchers need only seconds
     changes: int = 200_000  # bounds the time that a watcher needs to catch up
-    bytes: int = 64 * MIB  # the size of replaced values; half of a member's memory target
+    bytes: int = 64 * MIB  # the size of replaced values, before compression
 
 
 class Mvcc:
@@ -93,7 +115,7 @@ class Mvcc:
         self.time = 0  # the latest time of any command, in ms
         self._set_back_from = 0  # the time before the clock was set back, until it reaches that time again
         self.live_bytes = 0  # the size of all live keys and their values
-        self.history_bytes = 0  # the memory that compacting all history would free
+        self.history_bytes = 0  # the size of the history, before compression
         self.conflicts = 0  # transactions with a failed precondition since this process started
         self._latest: dict[str, Version] = {}  # the latest version of each key, including uncompacted tombstones
         self._live = SortedKeys()
@@ -101,6 +123,8 @@ class Mvcc:
         self._cause = Cause()  # the cause of the last write
         self._changes: list[tuple[Version, ...]] = []
         self._head = 0  # the number of compacted slots at the start of _changes
+        self._to_compress: list[Version] = []  # the versions that entered the history last
+        self._to_compress_bytes = 0
 
     def __len__(self) -> int:
         return len(self._live)
@@ -121,7 +145,7 @@ class Mvcc:
             alive = version is not None and not version.deleted
             if (version.kv.mod_revision if version is not None and alive else 0) != op.expect:
                 self.conflicts += 1
-                return Conflicted(op.key, version.kv if version is not None and alive else None, self.revision)
+                return Conflicted(op.key, version.read() if version is not None and alive else None, self.revision)
         self._set_time(time)
         cause = txn.cause
         if cause == self._cause:
@@ -181,9 +205,8 @@ class Mvcc:
         else:
             created = old.kv.create_revision
             key = old.kv.key
-            replaced = _size(old.kv)
-            self.live_bytes -= replaced
-            self.history_bytes += replaced + VERSION_BYTES
+            self.live_bytes -= _size(old.kv)
+            self._add_to_history(old)
         version = Version(KeyValue(key, value, created, revision), False, cause, self.time, old)
         self._latest[key] = version
         self.live_bytes += _size(version.kv)
@@ -200,8 +223,21 @@ class Mvcc:
         self._live.discard(key)
         self._dead.add(key)
         self.live_bytes -= _size(old.kv)
-        self.history_bytes += _size(old.kv) + _size(version.kv) + 2 * VERSION_BYTES
+        self._add_to_history(old)
+        self._add_to_history(version)
         return version
+
+    def _add_to_history(self, version: Version) -> None:
+        """Count a replaced version or a tombstone. A later call compresses it, because watchers are about to read it."""
+        if self._to_compress_bytes >= BLOCK_BYTES:
+            block = Block([old.kv.value for old in self._to_compress])
+            for position, old in enumerate(self._to_compress):
+                old.kv = CompressedKeyValue(old.kv.key, old.kv.create_revision, old.kv.mod_revision, block, position)
+            self._to_compress, self._to_compress_bytes = [], 0
+        size = _size(version.kv) + VERSION_BYTES
+        self.history_bytes += size
+        self._to_compress.append(version)
+        self._to_compress_bytes += size
 
     # Compaction
 
@@ -249,7 +285,7 @@ class Mvcc:
     def get(self, key: str, revision: int = 0) -> KeyValue | None:
         """Read a key at a revision, where 0 means the latest. Raises CompactedError or FutureRevisionError."""
         version = self.version(key, revision) if revision else self._latest.get(key)
-        return None if version is None or version.deleted else version.kv
+        return None if version is None or version.deleted else version.read()
 
     def version(self, key: str, revision: int = 0) -> Version | None:
         """Return a key's version at a revision, which may be a tombstone. Raises the same errors as `get`."""
@@ -269,10 +305,11 @@ class Mvcc:
         latest = self._latest
         if revision == self.revision:
             keys = self._live.under(prefix, after)
-            kvs = [latest[key].kv for key in (islice(keys, limit + 1) if limit else keys)]
+            live = [latest[key].kv for key in (islice(keys, limit + 1) if limit else keys)]
+            kvs = cast("list[KeyValue]", live)  # live values are never compressed
             count = self._live.count(prefix) if limit or after else len(kvs)
         else:
-            past_values = self._range_at(prefix, after, revision)
+            past_values = map(Version.read, self._range_at(prefix, after, revision))
             kvs = list(islice(past_values, limit + 1) if limit else past_values)
             if not limit and not after:
                 count = len(kvs)
@@ -283,14 +320,14 @@ class Mvcc:
         more = bool(limit) and len(kvs) > limit
         return Range(tuple(kvs[:limit] if more else kvs), revision, more, count)
 
-    def _range_at(self, prefix: str, after: str, revision: int) -> Iterator[KeyValue]:
+    def _range_at(self, prefix: str, after: str, revision: int) -> Iterator[Version]:
         latest = self._latest
         for key in merge(self._live.under(prefix, after), self._dead.under(prefix, after)):
             version: Version | None = latest[key]
             while version is not None and version.kv.mod_revision > revision:
                 version = version.previous
             if version is not None and not version.deleted:
-                yield version.kv
+                yield version
 
     def _growth(self, prefix: str, revision: int) -> int:
         """Return the net number of keys added under the prefix since `revision`."""
@@ -323,7 +360,7 @@ class Mvcc:
 
     def reveal(self, version: Version, value: bytes) -> None:
         """Replace the encrypted value of a version in this store with its plaintext."""
-        kv = version.kv
+        kv = version.read()
         size_change = len(value) - len(kv.value)
         if self._latest.get(kv.key) is version and not version.deleted:
             self.live_bytes += size_change
@@ -424,9 +461,9 @@ class Mvcc:
         else:
             changes.append((version,))
         if old is not None and not old.deleted:
-            self.history_bytes += _size(old.kv) + VERSION_BYTES
+            self._add_to_history(old)
         if version.deleted:
-            self.history_bytes += _size(version.kv) + VERSION_BYTES
+            self._add_to_history(version)
 
 
 def validate(txn: Txn) -> None:
@@ -451,8 +488,8 @@ def to_datetime(milliseconds: int) -> dt.datetime:
     return dt.datetime.fromtimestamp(milliseconds / 1000, dt.UTC)
 
 
-def _size(kv: KeyValue) -> int:
-    return len(kv.key) + len(kv.value)
+def _size(kv: KeyValue | CompressedKeyValue) -> int:
+    return len(kv.key) + (len(kv.value) if isinstance(kv, KeyValue) else kv.block.length(kv.position))
 
 
 def _record(version: Version) -> snapshot.Record:

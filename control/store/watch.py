@@ -27,7 +27,8 @@ from control.store.interface import CompactedError, Event, EventBatch, StoreErro
 from control.store.mvcc import Mvcc, Version
 
 BUFFER_EVENTS = 4096  # the limit per live watcher; a reader that lags further reads from the history
-STEP_REVISIONS = 2000  # revisions read per step while catching up; a step takes about 2 ms
+STEP_REVISIONS = 2000  # revisions read per step while catching up; a step takes a few milliseconds
+STEP_BYTES = 8 << 20  # a step also ends at this size, because each watcher gets its own copies of compressed values
 FORWARDED_AT_ONCE = 100  # watchers flushed per turn of the event loop; each may write to a socket
 
 
@@ -142,11 +143,15 @@ class Watcher:
                     raise
                 message = f"the watch of {self._prefix!r} stopped at revision {self._position}, {error}: list again"
                 raise TooSlowError(message) from error
+            size = 0
             for changed in changes:
                 for version in changed:
                     if version.kv.key.startswith(self._prefix):
-                        events.append(event(version))
-            self._position += len(changes)
+                        events.append(change := event(version))
+                        size += len(change.value or b"") + (len(change.previous.value) if change.previous else 0)
+                self._position += 1
+                if size >= STEP_BYTES:
+                    break
         if self._position >= state.revision:
             self._hub.enter(self)
             self._live = True
@@ -304,7 +309,7 @@ def event(version: Version) -> Event:
     return Event(
         kv.key,
         (kv.value or None) if version.deleted else kv.value,
-        None if old is None or old.deleted else old.kv,
+        None if old is None or old.deleted else old.read(),
         kv.mod_revision,
         kv.create_revision,
         version.cause,

@@ -36,6 +36,14 @@ transactions = st.builds(
 steps = st.lists(st.one_of(transactions, transactions, st.integers(0, 40)), max_size=40)  # a number: compact to it
 
 
+@pytest.fixture(autouse=True, scope="module")
+def tiny_blocks():
+    """Compress the history after every second version."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("control.store.mvcc.BLOCK_BYTES", 800)
+        yield
+
+
 class Model:
     """A dict per revision."""
 
@@ -88,7 +96,7 @@ def compare(state: Mvcc, model: Model) -> None:
         for version in changed:
             before = model.states[revision - 1].get(version.kv.key)
             old = version.previous
-            assert (None if old is None or old.deleted else old.kv) == before
+            assert (None if old is None or old.deleted else old.read()) == before
             assert version.deleted == (version.kv.key not in truth)
     if state.compacted:
         with pytest.raises(CompactedError):
