@@ -5,9 +5,13 @@ Custom resources are sent as they are stored. For built-in kinds, see `control.r
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
+from typing import Final
 
 from control.registry import Resource
+
+PRUNE_BYTES: Final = 1 << 20  # the cache is pruned at this size, plus twice its size after the last pruning
 
 
 class SerializedObjects:
@@ -19,6 +23,7 @@ class SerializedObjects:
         self._items: dict[bytes, bytes] = {}  # keyed by the stored bytes, whose hash Python caches
         self._size = 0
         self._overflow = 0  # bytes that did not fit since the cache became full
+        self._prune_at = PRUNE_BYTES
 
     def whole(self, resource: Resource, stored: bytes, *, cache: bool = False) -> bytes:
         """Return one object. Watches and writes send each state once, so they do not add it to the cache."""
@@ -41,9 +46,23 @@ class SerializedObjects:
         if not resource.served_as_stored:  # converted objects are built for each request, so they are not cached
             return [serializer.item(stored) for stored in values]
         if self._overflow > self._capacity // 4:  # clear the cache to drop outdated objects
-            self._items, self._size, self._overflow = {}, 0, 0
+            self._items, self._size, self._overflow, self._prune_at = {}, 0, 0, PRUNE_BYTES
+        elif self._size > self._prune_at:
+            self._prune()
         cached = self._items.get
         return [cached(stored) or self._add(stored, serializer.item(stored)) for stored in values]
+
+    def _prune(self) -> None:
+        """Drop the objects that only this cache still holds. The store releases an outdated value when it compresses it.
+
+        Bytes cannot have weak references, so each key's reference count is compared with that of an unused key.
+        """
+        items = self._items
+        items[bytes(2)] = b""
+        counts = {stored: sys.getrefcount(stored) for stored in list(items)}
+        self._items = {stored: items[stored] for stored, count in counts.items() if count > counts[bytes(2)]}
+        self._size = sum(len(stored) + len(item) for stored, item in list(self._items.items()))
+        self._prune_at = 2 * self._size + PRUNE_BYTES
 
     def _add(self, stored: bytes, item: bytes) -> bytes:
         size = len(stored) + len(item)

@@ -75,3 +75,12 @@ def test_a_json_patch_sees_the_null_fields() -> None:
     patched, _ = apply_patch(EVENTS, json.loads(event()), json.dumps(patch).encode(), JSON)
     assert patched["lastTimestamp"] == time
     assert "firstTimestamp" not in patched
+
+
+def test_the_cache_drops_outdated_objects_long_before_it_is_full() -> None:
+    serialized, current = SerializedObjects(64 << 20), event("current")
+    (item,) = serialized.items(EVENTS, [current])
+    for number in range(100):
+        serialized.items(EVENTS, [event(f"outdated-{number}", message="x" * 10_000)])
+    assert not serialized.is_ready(EVENTS, event("outdated-0", message="x" * 10_000))
+    assert serialized.items(EVENTS, [current])[0] is item
