@@ -2,59 +2,90 @@
 
 An Event is kept for at least an hour after its creation, even if its own timestamps are older. Timestamps in the future
 do not count, or such an Event would stay its object's latest.
+
+Most objects of a busy cluster are Events, so the controller keeps neither a copy nor a timer for each. It lists them when
+the oldest is due. It needs no watch, because a new Event is due later than all existing ones.
 """
 
 from __future__ import annotations
 
 import datetime as dt
+import math
+from contextlib import suppress
 from dataclasses import dataclass
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.views.kinds import EventAge
+from control.watchdog.timeslice import TimeSlice
+from steersman import ApiError
 from steersman._reconciliation.intents import Delete, Failure, Result
 from steersman._wallclock import elapsed_s
 
 NAME = "event-expiry-controller"
 EVENT_TTL_S = 3600.0
-SLACK_S = 1.0  # lets Events that expire together be deleted in one batch
+MIN_PAUSE_S = 60.0  # between two lists, and so about the longest that an Event outlives its hour
+PAUSE_PER_EVENT_S = 0.001  # with very many Events, a longer pause limits the lists' share of the CPU
+PAGE = 250
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The event that may have expired."""
+    """The expired Events, the time until the next one expires, and the number of all Events."""
 
-    event: EventAge
-
-
-def reconcile(view: View, now: dt.datetime) -> Result:
-    """Delete an Event an hour after its latest timestamp."""
-    event = view.event
-    timestamps = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
-    ages = [elapsed_s(text, now) for text in timestamps if text]
-    remaining_s = EVENT_TTL_S - min(ages) if ages else 0.0
-    if remaining_s > 0:
-        return Result(requeue_after=remaining_s + SLACK_S)
-    last_seen = timestamps[0] or timestamps[1] or timestamps[2]
-    reason = f"event {event.name} was last seen {last_seen}, more than {EVENT_TTL_S:g} s ago"
-    return Result((Delete(EventAge, event.name, event.namespace, uid=event.uid),), None, (reason,))
+    expired: tuple[EventAge, ...]
+    next_s: float
+    count: int
 
 
-class EventExpiryController(Controller[NamespacedName, View]):
-    """Reconciles an Event when it is created, and again when it is due to expire."""
+def remaining_s(event: EventAge, now: dt.datetime) -> float:
+    """Return the time until an hour after the Event's latest timestamp."""
+    age_s = math.inf
+    for text in filter(None, (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)):
+        with suppress(ValueError, OverflowError):  # one Event must not keep all others from expiring
+            age_s = min(age_s, elapsed_s(text, now))
+    return EVENT_TTL_S - age_s
+
+
+def reconcile(view: View, _now: dt.datetime) -> Result:
+    """Delete the expired Events, unless they have recurred since the list."""
+    deletions = tuple(
+        Delete(EventAge, event.name, event.namespace, uid=event.uid, revision=event.metadata.revision)
+        for event in view.expired
+    )
+    reason = f"{len(deletions)} of {view.count} events were last seen more than {EVENT_TTL_S:g} s ago"
+    return Result(deletions, max(view.next_s, MIN_PAUSE_S, view.count * PAUSE_PER_EVENT_S), (reason,))
+
+
+class EventExpiryController(Controller[str, View]):
+    """Reconciles all Events at the start, when the oldest is due, and after a clock jump."""
 
     name = NAME
     reconcile = staticmethod(reconcile)
 
     def __init__(self, context: ControllerContext) -> None:
-        self._events = context.cache(EventAge)
+        context.cache(EventAge)  # tells the other controllers when their warnings expire
+        self._client, self._clock = context.client, context.clock
 
     def watch(self, enqueue: Enqueue) -> None:
-        def changed(old: EventAge | None, new: EventAge | None) -> None:
-            if old is None and new is not None:
-                enqueue((new.namespace, new.name), new.metadata.revision)
+        enqueue("all", 0)
 
-        self._events.subscribe(changed)
-
-    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
-        event = self._events.get(*key)
-        return View(event) if event is not None else None
+    async def observe(self, key: str, failure: Failure | None) -> View:  # noqa: ARG002
+        expired: list[EventAge] = []
+        next_s, count, token, time_slice = EVENT_TTL_S, 0, "", TimeSlice(self._clock)
+        while True:
+            try:
+                page = await self._client.list(EventAge, limit=PAGE, continue_token=token)
+            except ApiError as error:
+                if not (token := error.continue_token):  # set if the history no longer reaches the first page
+                    raise
+                continue
+            now = self._clock.now()
+            for event in page.items:
+                if (seconds := remaining_s(event, now)) > 0:
+                    next_s = min(next_s, seconds)
+                else:
+                    expired.append(event)
+            count += len(page.items)
+            if not (token := page.continue_token):
+                return View(tuple(expired), next_s, count)
+            await time_slice.yield_if_due()

@@ -2,7 +2,8 @@
 
 A controller's constructor requests the caches that it needs, each with a view class. For all other kinds, only the
 metadata of objects with owners, finalizers or a deletion timestamp is cached. That is enough for garbage collection and
-namespace deletion. Custom kinds are added and removed while the controllers run.
+namespace deletion. Events are so many that the same rule applies to all but warnings.
+Custom kinds are added and removed while the controllers run.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final, TypeVar
 
+from control.views.kinds import EventAge
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman.cache import Index
@@ -58,7 +60,7 @@ class Informers:
         self._entropy = entropy
         self._served: dict[str, pb.KindInfo] = {}
         self._informers: dict[str, Informer] = {}
-        self._keep_filters: dict[str, list[Keep]] = {}
+        self._keep_filters: dict[str, list[Keep]] = {"v1/Event": [lambda obj: b'"Warning"' in obj.json]}
         self._subscribers: list[Callable[[Informer], None]] = []
         self._by_group: dict[tuple[str, str], Informer] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
@@ -180,7 +182,7 @@ class Informers:
             self._client,
             view or _metadata_view(info),
             indexes={"owners": _owners},
-            skip=skip if view is None else None,
+            skip=skip if view in (None, EventAge) else None,
             entropy=self._entropy,
             by_pages=True,
         )

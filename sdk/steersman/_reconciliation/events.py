@@ -93,6 +93,9 @@ class _Budget:
     tokens: float
     at: float
 
+    def refilled(self, now: float) -> float:
+        return min(BURST, self.tokens + (now - self.at) / REFILL_S)
+
 
 class EventRecorder:
     """Writes Event objects in the name of one component. `on_error` receives the error of each failed write."""
@@ -123,6 +126,7 @@ class EventRecorder:
     ) -> None:
         """Queue an event. `kind` is its type, Normal or Warning."""
         now = self._clock.monotonic()
+        self._forget_idle(now)
         owner = about.uid or f"{about.kind}/{about.namespace}/{about.name}"
         message = self._combined((owner, kind, reason), message[:MESSAGE_MAX], now)
         key = (owner, kind, reason, message)
@@ -141,6 +145,13 @@ class EventRecorder:
         series.annotations = annotations
         self._pending[key] = (about, kind, reason, message, cause)
         self._wake.set()
+
+    def _forget_idle(self, now: float) -> None:
+        """Drop the oldest windows that have ended, and the oldest buckets that are full again."""
+        while self._similar and now - next(iter(self._similar.values())).since > SIMILAR_WINDOW_S:
+            self._similar.popitem(last=False)
+        while self._budgets and next(iter(self._budgets.values())).refilled(now) == BURST:
+            self._budgets.popitem(last=False)
 
     def _new_series(self, about: ObjectReference) -> _Series:
         """Start a series. As in Kubernetes, its name ends with the time in hexadecimal nanoseconds.
@@ -165,7 +176,7 @@ class EventRecorder:
         budget = _lru_get(self._budgets, owner)
         if budget is None:
             budget = self._budgets[owner] = _Budget(BURST, now)
-        budget.tokens = min(BURST, budget.tokens + (now - budget.at) / REFILL_S)
+        budget.tokens = budget.refilled(now)
         budget.at = now
         if budget.tokens < 1:
             return False

@@ -4,25 +4,28 @@ import datetime as dt
 
 import pytest
 
-from control.controllers.cleanup.eventexpiry import EVENT_TTL_S, SLACK_S, View, reconcile
+from control.controllers.cleanup.eventexpiry import MIN_PAUSE_S, View, reconcile, remaining_s
 from control.views.kinds import EventAge
 
 NOW = dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC)
 
 
-def event(created: str, last: str = "") -> View:
-    timestamps = {"lastTimestamp": last} if last else {}
-    return View(EventAge.from_dict({"metadata": {"name": "e", "creationTimestamp": created}, **timestamps}))
+@pytest.mark.parametrize(
+    ("created", "last_seen", "seconds"),
+    [
+        ("2026-01-01T09:00:00Z", "2026-01-01T11:30:00Z", 1800),
+        ("2026-01-01T09:00:00Z", "2026-01-01T10:59:00Z", -60),
+        ("2026-01-01T10:59:00Z", None, -60),
+        ("2026-01-01T11:59:00Z", "2020-01-01T00:00:00Z", 3540),
+        ("2026-01-01T11:59:00Z", "0000-01-01T00:00:00Z", 3540),
+    ],
+)
+def test_an_event_expires_an_hour_after_its_latest_timestamp(created: str, last_seen: str | None, seconds: int) -> None:
+    event = EventAge.from_dict({"metadata": {"creationTimestamp": created}, "lastTimestamp": last_seen})
+    assert remaining_s(event, NOW) == seconds
 
 
-def test_an_event_goes_an_hour_after_it_was_last_seen() -> None:
-    seen = reconcile(event("2026-01-01T09:00:00Z", "2026-01-01T11:30:00Z"), NOW)
-    assert (seen.intents, seen.requeue_after) == ((), pytest.approx(EVENT_TTL_S / 2 + SLACK_S))
-    assert len(reconcile(event("2026-01-01T09:00:00Z", "2026-01-01T10:59:00Z"), NOW).intents) == 1
-    assert len(reconcile(event("2026-01-01T10:59:00Z"), NOW).intents) == 1
-
-
-def test_an_event_with_an_old_timestamp_stays_for_an_hour_after_it_was_written() -> None:
-    result = reconcile(event("2026-01-01T11:59:00Z", "2020-01-01T00:00:00Z"), NOW)
-    assert result.intents == ()
-    assert result.requeue_after == pytest.approx(EVENT_TTL_S - 60.0 + SLACK_S)
+def test_events_are_listed_again_when_the_next_is_due_but_not_constantly() -> None:
+    assert reconcile(View((), 1800, 10), NOW).requeue_after == 1800
+    assert reconcile(View((), 1, 10), NOW).requeue_after == MIN_PAUSE_S
+    assert reconcile(View((), 1, 1_000_000), NOW).requeue_after == 1000
