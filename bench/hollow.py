@@ -13,6 +13,7 @@ import json
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
+from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final
@@ -25,10 +26,11 @@ from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
 from node.controlplane.session import ControlPlane, Handler, Lease
+from node.events import EventRecorder
 from node.host.isolation import keep_running
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.transport import PATIENT_OPTIONS
-from steersman.types import PartialObject
+from steersman.types import PartialObject, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.eventloop import EventLoop
@@ -182,7 +184,10 @@ class HollowNode:
                 observed_revision=revision,
             )
         if report.pods:
-            self.control.send(node_pb2.AgentMessage(status=report))
+            self.send(report)
+
+    def send(self, report: node_pb2.StatusReport) -> None:
+        self.control.send(node_pb2.AgentMessage(status=report))
 
     def status_ack(self, _ack: node_pb2.StatusAck) -> None:
         return
@@ -201,6 +206,48 @@ class HollowNode:
         self._record.lost += 1
 
 
+class DetailedNode(HollowNode):
+    """Reports as much as a real agent: a whole status while a pod starts, runs and stops, and its Events."""
+
+    def send(self, report: node_pb2.StatusReport) -> None:
+        starting = node_pb2.StatusReport(sequence=report.sequence)
+        events = EventRecorder(self.name, SystemClock(), report.events_json.append)
+        for reported in report.pods:
+            pod = Pod(metadata=self._pods[f"{reported.namespace}/{reported.name}"][0].metadata)
+            if not pod.deleting:
+                reported.status_json = _whole_status(pod, "Pending")
+                starting.pods.append(reported)
+            reported.status_json = _whole_status(pod, "Succeeded" if pod.deleting else "Running")
+            for reason in ("Killing",) if pod.deleting else ("Pulled", "Created", "Started"):
+                events.pod(pod, reason, f"{reason} container main", container="main")
+        super().send(starting)
+        report.sequence = self._sequence = self._sequence + 1
+        asyncio.get_running_loop().call_later(START_S, super().send, report)
+
+
+def _whole_status(pod: Pod, phase: str) -> bytes:
+    now, digest, ready = pod.metadata.creation_timestamp, sha256(pod.uid.encode()), phase == "Running"
+    address = "10.244.{}.{}".format(*digest.digest())
+    container = {
+        "name": "main",
+        "containerID": f"containerd://{digest.hexdigest()}",
+        "image": "registry.lab/small:1",
+        "imageID": f"registry.lab/small@sha256:{sha256().hexdigest()}",
+        "ready": ready,
+        "started": ready,
+        "restartCount": 0,
+        "state": {"running": {"startedAt": now}},
+        "volumeMounts": [{"name": "kube-api-access", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}],
+    }
+    conditions = [
+        {"type": kind, "status": str(ready), "lastTransitionTime": now, "observedGeneration": 1}
+        for kind in ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
+    ]
+    addresses = {"podIP": address, "podIPs": [{"ip": address}], "hostIP": "127.0.0.1", "hostIPs": [{"ip": "127.0.0.1"}]}
+    status = {"phase": phase, "qosClass": "BestEffort", "startTime": now, "conditions": conditions}
+    return msgspec.json.encode({**status, **addresses, "containerStatuses": [container]})
+
+
 async def _watch(record: Record, clock: Clock) -> None:
     """Measure how late this process is scheduled."""
     while True:
@@ -209,12 +256,13 @@ async def _watch(record: Record, clock: Clock) -> None:
         record.late_s = max(record.late_s, clock.monotonic() - due)
 
 
-async def serve(members: Sequence[str], pki: Path, count: int, at_once: int) -> None:
+async def serve(members: Sequence[str], pki: Path, count: int, at_once: int, detailed: int = 0) -> None:
     """Run `count` nodes until standard input ends. For each input line, print the statistics since the previous line."""
     clock, entropy, record = SystemClock(), SystemEntropy(), Record()
     _Session.dialling = asyncio.Semaphore(at_once)
     authority = PkiFolder(pki).authority(clock)
-    nodes = [HollowNode(f"hollow-{number}", members, authority, record, clock, entropy) for number in range(count)]
+    kind = DetailedNode if detailed else HollowNode
+    nodes = [kind(f"hollow-{number}", members, authority, record, clock, entropy) for number in range(count)]
     print("prepared", flush=True)
     tasks = [asyncio.create_task(node.run()) for node in nodes]
     tasks.append(asyncio.create_task(_watch(record, clock)))

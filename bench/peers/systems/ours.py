@@ -18,13 +18,7 @@ class Steersman(KubernetesApi):
         host, entropy = self.host, SystemEntropy()
         token = host.write("join-token", f"{entropy.token(6)}.{entropy.token(16)}\n")
         host.start("containerd", "containerd", "--config", host.write("containerd.toml", CONTAINERD_CONFIG))
-        host.start(
-            "steer-control",
-            *steersman_servers.command("steer-control", "run", "--name", "control-1"),
-            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki, "--initial-join-token-file", token),
-            *("--raft-listen", f"{ADDRESS}:7444", "--advertise-grpc", f"{ADDRESS}:7443"),
-            *("--grpc-listen", "0.0.0.0:7443", "--rest-listen", f"0.0.0.0:{self.port}"),
-        )
+        self.start_member(f"--initial-join-token-file={token}")
         host.start(
             "steer-node",
             *("env", *(f"{name}={value}" for name, value in EVICTION.items())),
@@ -33,6 +27,15 @@ class Steersman(KubernetesApi):
             *("--data-dir", "/var/lib/steersman/node", "--containerd", "/run/containerd/containerd.sock"),
         )
         self.wait_until_ready()
+
+    def start_member(self, *flags: str) -> None:
+        self.host.start(
+            "steer-control",
+            *steersman_servers.command("steer-control", "run", "--name", "control-1"),
+            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki, *flags),
+            *("--raft-listen", f"{ADDRESS}:7444", "--advertise-grpc", f"{ADDRESS}:7443"),
+            *("--grpc-listen", "0.0.0.0:7443", "--rest-listen", f"0.0.0.0:{self.port}"),
+        )
 
     def version(self) -> str:
         return VERSION
