@@ -19,7 +19,14 @@ os.environ.setdefault("PYTEST_TIMEOUT", f"{TEST_S:.0f}")  # read by pytest-timeo
 os.environ["STEERSMAN_OFFLINE"] = "1"  # only labs inside a test world (tests/world) are online
 os.environ.setdefault("STEERSMAN_BUILDER", "buildah")  # a Docker daemon is outside the test world
 os.environ["PATH"] += f":{ROOT}/.tools/kubectl/usr/bin"  # scripts/setup unpacks it on a machine without kubectl
-pytest.register_assert_rewrite("tests.unit.control.store.conformance", "tests.e2e.labs")
+pytest.register_assert_rewrite(
+    "tests.unit.control.store.conformance",
+    "tests.e2e.labs",
+    "tests.e2e.mesh",
+    "tests.kubectl.player",
+    "tests.provisioning.commands",
+    "tests.support",
+)
 
 
 @pytest.hookimpl(wrapper=True)

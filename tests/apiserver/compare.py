@@ -26,8 +26,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from control.registry import REGISTRY, Resource
 from tests.apiserver.skeletons import EMPTY, RECORDED, added_by_steersman, added_fields, differing_fields, skeletons
 from tests.integration.conformance.conftest import MERGE, TABLE
-from tests.integration.conformance.test_every_kind import EXAMPLES, example_of, path_of
 from tests.integration.served import Cluster, Rest
+from tests.support.kinds import EXAMPLES, example_of, path_of
 
 ETCD = "http://127.0.0.1:2379"
 PORT = 16443

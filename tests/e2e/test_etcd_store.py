@@ -13,7 +13,7 @@ import pytest
 from control.ca import files
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, deployment, eventually, service
-from tests.kubectl.test_scenarios import play
+from tests.kubectl.player import play
 from tests.kubectl.versions import chosen
 
 FOLDER = ROOT / "tests" / "kubectl" / "scenarios" / "verbs"

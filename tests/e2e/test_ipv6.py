@@ -12,7 +12,8 @@ import pytest
 from steersman.types import Node, Service
 from steersman_common import mesh
 from steersman_common.ipfamilies import host_port
-from tests.e2e import labs, test_mesh
+from tests.e2e import labs
+from tests.e2e.mesh import check_mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 pytestmark = pytest.mark.suite("ipv6")
@@ -98,7 +99,7 @@ def test_the_strict_mesh(lab: Lab, namespace: str, spec: dict[str, object]) -> N
 
 
 def test_the_mesh_works_as_with_ipv4(lab: Lab, namespace: str) -> None:
-    test_mesh.test_one_label_joins_a_service_to_the_mesh(lab, namespace)
+    check_mesh(lab, namespace)
 
 
 def test_a_running_cluster_becomes_dual_stack(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from tests.copies import quick_steer
 from tests.e2e.raised import Lab
-from tests.kubectl.test_scenarios import play
+from tests.kubectl.player import play
 from tests.kubectl.versions import Kubectl
 
 LIKE = (1, 33)  # where versions of kubectl differ, it does as this one

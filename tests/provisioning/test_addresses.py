@@ -12,8 +12,8 @@ from lab import network
 from lab.topology import SEGMENT, Host
 from tests.e2e.raised import eventually
 from tests.kubectl.versions import UNPACKED
+from tests.provisioning.commands import STEER, everywhere, fails, give, join
 from tests.provisioning.plays import RELEASE, Site
-from tests.provisioning.test_init import STEER, everywhere, fails, give, join
 
 pytestmark = [pytest.mark.suite("host-networks"), pytest.mark.timeout(1800)]
 HOSTS = (1, 1)

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 
 from tests.e2e.raised import eventually
+from tests.provisioning.commands import STEER, fails
 from tests.provisioning.plays import RELEASE, ROOT, Site
-from tests.provisioning.test_init import STEER, fails
 
 pytestmark = [pytest.mark.suite("cluster"), pytest.mark.timeout(1800)]
 HOSTS = (1, 0)

@@ -21,8 +21,8 @@ from lab.registry_images import in_thread
 from lab.topology import Host
 from steersman_common.ipfamilies import host_port
 from tests.e2e.raised import eventually
+from tests.provisioning.commands import AWAIT_NETWORKD, STEER, WITHOUT_UDEV, everywhere, give, join, steer
 from tests.provisioning.plays import RELEASE, ROOT, Site
-from tests.provisioning.test_init import STEER, everywhere, give, join, steer
 
 pytestmark = [
     pytest.mark.suite("host-networks"),
@@ -31,7 +31,6 @@ pytestmark = [
 ]
 HOSTS = (1, 1)  # both become control hosts
 PACKAGES = ("firewalld", "network-manager", "ufw")
-WITHOUT_UDEV = "mount -o remount,bind,ro /sys"  # otherwise the network managers wait for udev
 FEDORA = """
 systemctl start dbus NetworkManager firewalld
 firewall-cmd --permanent --zone=home --add-port=1025-65535/tcp
@@ -50,8 +49,6 @@ ufw --force enable
 """
 EVEN = "2 members tolerate no more failures than 1: add another control host"
 FILES = "/etc/NetworkManager/conf.d/steersman.conf /etc/systemd/network*/*steersman.*"
-# networkd 252 can fail to take over the address that the lab has assigned. The address stays.
-AWAIT_NETWORKD = "until networkctl | grep -E 'eth0.*(configured|failed)'; do sleep 0.2; done"
 POD_NETWORK = "(ip -4 route; ip -6 route) | grep -E 'st-|proto 83'; ls /sys/class/net/st-br0/brif"
 OUTSIDE = "2001:db8::1"  # behind the router
 ROUTER_LIFETIME_S = 30

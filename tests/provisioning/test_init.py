@@ -23,53 +23,21 @@ from lab.topology import SEGMENT, SWITCH_ADDRESS, Host
 from steersman.clock import SystemClock
 from tests.e2e.raised import eventually
 from tests.kubectl.versions import UNPACKED
+from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join, steer
 from tests.provisioning.plays import COMMAND_S, PLAY_S, RELEASE, ROOT, WEBSITE, Site, another_release
 from tests.world.pebble import Pebble, pebble
 
 pytestmark = [pytest.mark.suite("cluster"), pytest.mark.timeout(3600)]
 HOSTS = (3, 1)
-STEER = "/opt/package/bin/steer"
 API_ADDRESS = str(SEGMENT[99])
 CONTAINERD_CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'  # as Docker's package has it
 CURRENT = "readlink /opt/steersman/current"
-TRACES = (
-    "ls -d /opt/steersman /etc/steersman/* /var/lib/steersman/[cn]* /usr/local/bin/steer* /etc/systemd/system/steersman*"
-    " /root/.steersman/credentials/* 2>/dev/null; ip -o link | grep st-; nft list tables | grep steersman;"
-    " ps -eo comm | grep -E 'python|envoy|containerd-shim'; grep ' /var/lib/steersman/' /proc/mounts; true"
-)
-
-
-def everywhere(site: Site) -> tuple[Host, ...]:
-    return (*site.topology.controls, *site.topology.workers)
-
-
-def fails(site: Site, host: Host, script: str) -> str:
-    """The error message of a script that must fail."""
-    done = subprocess.run(site.lab.ssh(host, script), capture_output=True, text=True, timeout=COMMAND_S, check=False)
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert "Traceback" not in done.stderr
-    return done.stderr
-
-
-def join(site: Site, token: str, *options: str, through: int = 0) -> str:
-    server = site.topology.controls[through].address
-    return f"echo {token} | {STEER} cluster join {server} {' '.join(options)} -o json"
-
-
-def steer(site: Site, command: str) -> str:
-    return site.on(site.topology.controls[0], f"steer {command}")
 
 
 def kill_when(site: Site, host: Host, command: str, condition: str) -> None:
     """Start `steer cluster COMMAND`, and kill it as soon as a shell condition holds."""
     start = f"setsid steer cluster {command} >/dev/null 2>&1 &"
     site.on(host, f"{start} until {condition}; do sleep 0.05; done; kill -KILL -- -$!; wait")
-
-
-def give(site: Site, host: Host, name: str, content: bytes) -> str:
-    """Put a file on a host, and return its path there."""
-    (site.topology.host_directory(host) / "opt" / name).write_bytes(content)
-    return f"/opt/{name}"
 
 
 @pytest.fixture(scope="module")

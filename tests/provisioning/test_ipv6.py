@@ -14,9 +14,8 @@ import pytest
 from lab.topology import REGISTRY_PORT
 from steersman_common.ipfamilies import family_of, host_port
 from tests.e2e.raised import eventually
+from tests.provisioning.commands import AWAIT_NETWORKD, WITHOUT_UDEV, everywhere, give
 from tests.provisioning.plays import ROOT, Site
-from tests.provisioning.test_host_networks import AWAIT_NETWORKD, WITHOUT_UDEV
-from tests.provisioning.test_init import everywhere, give
 
 pytestmark = [
     pytest.mark.suite("ipv6"),

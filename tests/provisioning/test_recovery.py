@@ -12,8 +12,8 @@ from lab import hosts
 from lab.topology import Host
 from tests.e2e.composecomparison import write_images
 from tests.e2e.raised import eventually
+from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join
 from tests.provisioning.plays import COMMAND_S, RELEASE, Site
-from tests.provisioning.test_init import STEER, TRACES, everywhere, fails, give, join
 from tests.restic import create_repository
 
 pytestmark = [

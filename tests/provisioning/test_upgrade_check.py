@@ -11,7 +11,7 @@ import yaml
 
 from tests.provisioning.plays import RELEASE, ROOT, Site
 from tests.provisioning.upgrades import ARCHIVE, released
-from tests.unit.installer.test_upgradecheck import CASES, UNAFFECTED
+from tests.unit.installer.checks import CASES, UNAFFECTED
 
 HOSTS = (1, 1)
 pytestmark = [pytest.mark.suite("upgrade"), pytest.mark.needs("history"), pytest.mark.timeout(1800)]

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from control.member.pki import pki as pki_command
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
-from tests.unit.test_startup_imports import UNWANTED
+from tests.support.imports import UNWANTED
 
 MEMBER = """
 import atexit, sys, steersman_servers

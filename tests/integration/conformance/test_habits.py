@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.integration.conformance.conftest import Api, pod, unique
-from tests.integration.conformance.test_every_kind import EXAMPLES, example_of, path_of, resources
+from tests.support.kinds import EXAMPLES, example_of, path_of, resources
 
 CREATED_BY_UPDATE = {
     "clusterrolebindings",

@@ -174,7 +174,7 @@ async def test_a_budget_is_scaled_through_its_status_and_an_eviction_asks_it(api
 
 
 async def test_a_signing_request_is_approved_and_answered_by_subresources(api: Api) -> None:
-    from tests.integration.conformance.test_every_kind import signing_request
+    from tests.support.kinds import signing_request
 
     path = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
     signer = f"example.com/{unique('e2e')}"

@@ -156,3 +156,16 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
 async def session() -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=False)) as session:
         yield session
+
+
+async def echo(request: web.Request) -> web.Response:
+    return web.json_response(
+        {"path": request.path_qs, **{name.lower(): value for name, value in request.headers.items()}}
+    )
+
+
+def named(name: str):
+    async def answer(_request: web.Request) -> web.Response:
+        return web.Response(text=name)
+
+    return answer

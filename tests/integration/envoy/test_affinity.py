@@ -6,8 +6,7 @@ from http.cookies import SimpleCookie
 
 import aiohttp
 
-from tests.integration.envoy.conftest import Node
-from tests.integration.envoy.test_proxy import named
+from tests.integration.envoy.conftest import Node, named
 from tests.unit.control.ingress.asking import ingress, rule
 
 SESSIONS = 24

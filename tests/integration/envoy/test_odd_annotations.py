@@ -8,8 +8,7 @@ import pytest
 from control.ingress import ingresses
 from control.ingress.nginx.annotations import settings_of
 from control.ingress.nginx.values import Annotations
-from tests.integration.envoy.conftest import Node
-from tests.integration.envoy.test_proxy import echo
+from tests.integration.envoy.conftest import Node, echo
 from tests.unit.control.ingress.asking import ingress, rule
 
 LINE_BREAKS = ("a\r\nX-Extra: 1", "/a\nX-Extra: 1", "http://a.test/\r\nX-Extra: 1", "a,b\rX-Extra: 1", "a\x00X-Extra")

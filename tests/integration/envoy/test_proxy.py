@@ -20,24 +20,11 @@ from node.envoy.clusters import cluster_name
 from node.envoy.secrets import self_signed
 from steersman.types import Secret
 from steersman.types.proxy import BackendTLS, HeaderChanges, Route
-from tests.integration.envoy.conftest import Node
+from tests.integration.envoy.conftest import Node, echo, named
 from tests.patience import PATIENCE_S, until
 from tests.unit.control.ingress.asking import ingress, rule
 
 TLS = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")
-
-
-async def echo(request: web.Request) -> web.Response:
-    return web.json_response(
-        {"path": request.path_qs, **{name.lower(): value for name, value in request.headers.items()}}
-    )
-
-
-def named(name: str):
-    async def answer(_request: web.Request) -> web.Response:
-        return web.Response(text=name)
-
-    return answer
 
 
 async def test_requests_arrive_as_their_ingress_says(node: Node, session: aiohttp.ClientSession) -> None:

@@ -11,8 +11,7 @@ import pytest
 
 from node.envoy import sandbox
 from node.envoy.program import bundled_envoy
-from tests.integration.envoy.conftest import Node
-from tests.integration.envoy.test_proxy import echo
+from tests.integration.envoy.conftest import Node, echo
 from tests.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
 

@@ -18,7 +18,7 @@ from installer.host import Host
 from installer.units import AGENT, MEMBER
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Machine
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
-from tests.unit.installer.test_downgrade import checks
+from tests.unit.installer.checks import checks
 
 INIT = f"init --name {NAME} --address {ADDRESS}"
 JOIN = f"join {OTHERS['second']} --name {NAME} --address {ADDRESS} --token-file token"

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import subprocess
+import time
+import urllib.error
+import urllib.request
 from collections.abc import AsyncIterator, Container, Iterator
 from concurrent.futures import Future
 from ipaddress import ip_network
@@ -243,3 +247,18 @@ async def world(bare_world: World) -> AsyncIterator[World]:
     finally:
         for host in bare_world.hosts:
             await host.network.stop(leave_pods=False)
+
+
+def health(address: str) -> tuple[int, int]:
+    """Status and endpoints, as soon as somebody listens."""
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        try:
+            answer = urllib.request.urlopen(f"http://{address}:31000/healthz", timeout=PATIENCE_S)
+        except urllib.error.HTTPError as error:
+            answer = error
+        except urllib.error.URLError:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+            continue
+        return answer.status, json.load(answer)["localEndpoints"]

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import socket
 import subprocess
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+from steersman.types import Node
 
 
 class Firewall(NamedTuple):
@@ -81,3 +84,31 @@ FIREWALLS = {
         ("nft", "-f", "-"), ("nft", "--stateless", "list", "table", "inet", "filter"), NFTABLES_CONF
     ),
 }
+
+
+def is_blocked(address: str, port: int, source: str = "") -> bool:
+    """For a port on which something listens."""
+    try:
+        socket.create_connection((address, port), 0.3, (source, 0)).close()
+    except OSError:
+        return True
+    return False
+
+
+async def make_ready(world: Any, *hosts: Any) -> None:
+    for host in hosts:
+        document = host.node().to_dict()
+        document["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+        world.nodes[host.name] = Node.from_dict(document)
+    await world.sync()
+
+
+async def restart(world: Any, host: Any, **settings: Any) -> None:
+    await host.network.stop()
+    host.network = host.make_network(**settings)
+    await host.network.sync(world.view)
+    await host.network.start(host.pod_cidr)
+
+
+async def is_healthy(host: Any) -> bool:
+    return await host.network.self_test() is None

@@ -5,15 +5,13 @@ from __future__ import annotations
 import contextlib
 import json
 import socket
-import time
-import urllib.error
-import urllib.request
 from typing import Any
 
 import pytest
 
+from tests.integration.net.conftest import health
 from tests.integration.net.packets import answering, tcp
-from tests.patience import PATIENCE_S, until
+from tests.patience import until
 
 CLIENT, BALANCER = "172.29.77.9", "172.29.77.200"
 
@@ -133,21 +131,6 @@ async def test_with_local_traffic_pods_see_their_clients_and_balancers_ask_where
         assert await world.in_netns(client, health, second.address) == (503, 0)
         await first.network.stop()
         assert await world.in_netns(client, health, first.address) == (200, 1), "also while no agent runs"
-
-
-def health(address: str) -> tuple[int, int]:
-    """Status and endpoints, as soon as somebody listens."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            answer = urllib.request.urlopen(f"http://{address}:31000/healthz", timeout=PATIENCE_S)
-        except urllib.error.HTTPError as error:
-            answer = error
-        except urllib.error.URLError:
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
-            continue
-        return answer.status, json.load(answer)["localEndpoints"]
 
 
 async def test_only_the_named_ranges_come_in_and_other_ports_are_refused(world, client):

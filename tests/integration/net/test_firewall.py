@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import socket
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
 from net import selftest
 from net.firewall.ruleset import COMMENT
 from net.view import OpenPort, PolicyView
-from steersman.types import Node, Pod
+from steersman.types import Pod
 from steersman.types.networking import NetworkPolicy
-from tests.integration.net.firewalls import FIREWALLS, run
+from tests.integration.net.firewalls import FIREWALLS, is_blocked, is_healthy, make_ready, restart, run
 from tests.integration.net.packets import answering, tcp
 from tests.patience import until
 
@@ -27,34 +25,6 @@ pytestmark = pytest.mark.skipif(not shutil.which("iptables-nft"), reason="iptabl
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(selftest, "WAITS_S", (0.005, 0.05, 0.1))
-
-
-def is_blocked(address: str, port: int, source: str = "") -> bool:
-    """For a port on which something listens."""
-    try:
-        socket.create_connection((address, port), 0.3, (source, 0)).close()
-    except OSError:
-        return True
-    return False
-
-
-async def make_ready(world: Any, *hosts: Any) -> None:
-    for host in hosts:
-        document = host.node().to_dict()
-        document["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-        world.nodes[host.name] = Node.from_dict(document)
-    await world.sync()
-
-
-async def restart(world: Any, host: Any, **settings: Any) -> None:
-    await host.network.stop()
-    host.network = host.make_network(**settings)
-    await host.network.sync(world.view)
-    await host.network.start(host.pod_cidr)
-
-
-async def is_healthy(host: Any) -> bool:
-    return await host.network.self_test() is None
 
 
 @pytest.mark.dns(1)

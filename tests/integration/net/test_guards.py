@@ -11,7 +11,7 @@ from pathlib import Path
 
 from net.plan import BRIDGE, POD_ROLE, mac_of
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.test_networkpolicies import Cluster
+from tests.integration.net.policies import Cluster
 
 PORT = 5353
 

@@ -2,30 +2,16 @@
 
 from __future__ import annotations
 
-import socket
-import struct
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.test_networkpolicies import Cluster
+from tests.integration.net.policies import Cluster
 from tests.patience import until
 
-CLIENT, SERVICE, BALANCER = "fd00:77::9", "fd00:10:96::7", "fd00:77::200"
-
-
-@pytest.fixture(params=["dual", "ipv6"])
-def ip_family(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
-@pytest.fixture
-def client(world: Any) -> str:
-    """The namespace of a machine beside the hosts."""
-    world.ip("addr", "add", f"{CLIENT}/64", "dev", "sw0", "nodad", netns=world.switch)
-    return world.switch
+__all__ = ["client", "ip_family"]  # fixtures
 
 
 async def test_pods_services_published_ports_and_policies_work_over_ipv6(world, client):
@@ -72,14 +58,6 @@ async def test_pods_services_published_ports_and_policies_work_over_ipv6(world, 
             assert [receiver.recv(100), *drain(receiver)] == [b"far"]
     assert await first.network.self_test() is None
     assert [await host.network.repair() for host in (first, second)] == [0, 0]
-
-
-def advertise_router(interface: str = "sw0") -> None:
-    with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as router:
-        link = socket.if_nametoindex(interface)
-        router.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
-        router.bind(("fe80::9", 0, 0, link))
-        router.sendto(struct.pack(">BBHBBHII", 134, 0, 0, 64, 0, 1800, 0, 0), ("ff02::1", 0, 0, link))
 
 
 @pytest.mark.parametrize("ip_family", ["ipv4"])

@@ -17,12 +17,11 @@ from net.kernel.links import NetworkError
 from net.plan import BRIDGE, TUNNEL
 from net.view import DualStack, OpenPort, Protection
 from node.network import hostipv6
-from tests.integration.net.firewalls import run
+from tests.integration.net.conftest import health
+from tests.integration.net.firewalls import is_blocked, is_healthy, make_ready, restart, run
+from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, tcp, udp
-from tests.integration.net.test_balancers import health
-from tests.integration.net.test_firewall import is_blocked, is_healthy, make_ready, restart
-from tests.integration.net.test_ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
-from tests.integration.net.test_networkpolicies import Cluster
+from tests.integration.net.policies import Cluster
 from tests.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.suite("ipv6")

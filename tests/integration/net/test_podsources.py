@@ -13,7 +13,7 @@ from net.plan import POD_ROLE, mac_of
 from steersman.types import Namespace
 from steersman_common.podsources import ALLOWED_SOURCES, CHECKED
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.test_networkpolicies import Cluster
+from tests.integration.net.policies import Cluster
 
 PORT = 5353
 

@@ -1,7 +1,11 @@
 """Runs `steer package` in this process, with the `helm` program or with the fallback library."""
 
+import functools
 import json
 import os
+import threading
+from contextlib import contextmanager
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
 
@@ -61,3 +65,13 @@ def library(monkeypatch, capfd):
 @pytest.fixture(params=["helm", "library"])
 def package(request):
     return request.getfixturevalue(request.param)
+
+
+@contextmanager
+def serve(directory, handler=SimpleHTTPRequestHandler):
+    with ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(handler, directory=directory)) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()

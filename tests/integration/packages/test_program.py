@@ -7,7 +7,7 @@ import pytest
 
 from steersman_cli.packages import program
 from steersman_cli.packages.charts import ChartError
-from tests.integration.packages.test_template import serve
+from tests.integration.packages.conftest import serve
 
 
 @pytest.fixture(autouse=True)

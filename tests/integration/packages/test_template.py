@@ -1,19 +1,16 @@
 """The `steer package` commands that need no cluster, with Helm and with the fallback library."""
 
 import base64
-import functools
 import io
 import json
 import shlex
 import shutil
-import threading
-from contextlib import contextmanager
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import SimpleHTTPRequestHandler
 
 import pytest
 
 from steersman_cli.packages.library import _library
-from tests.integration.packages.conftest import SAMPLE
+from tests.integration.packages.conftest import SAMPLE, serve
 
 
 @pytest.fixture
@@ -74,16 +71,6 @@ class PrivateRepository(SimpleHTTPRequestHandler):
             super().do_GET()
         else:
             self.send_error(401)
-
-
-@contextmanager
-def serve(directory, handler=SimpleHTTPRequestHandler):
-    with ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(handler, directory=directory)) as server:
-        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
 
 
 def test_a_private_repository_gets_the_stored_credentials(package, tmp_path, monkeypatch):

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
+from steersman import config as configuration
+from steersman.config import ClusterConfig
 from tests.integration.served import Cluster, Rest
+from tests.interruptions import run
 
 
 @pytest.fixture(scope="session")
@@ -34,3 +38,20 @@ async def place(rest: Rest) -> AsyncIterator[str]:
     made = await rest.made("/api/v1/namespaces", {"metadata": {"generateName": "t-"}})
     yield f"/api/v1/namespaces/{made['metadata']['name']}"
     await rest.ask("DELETE", f"/api/v1/namespaces/{made['metadata']['name']}")
+
+
+@pytest.fixture
+def env(cluster, place, tmp_path):
+    cluster.tls("admin")
+    files = cluster.folder / "ca" / "ca.crt", cluster.folder / "admin.crt", cluster.folder / "admin.key"
+    config = ClusterConfig("test", (cluster.members[0].config.grpc_listen,), *files, place.rpartition("/")[2])
+    configuration.save(config, tmp_path / "config")
+    return {"STEERSMAN_CONFIG": str(tmp_path / "config")}
+
+
+@pytest.fixture
+def steer(env):
+    async def output(command):
+        return (await asyncio.to_thread(run, command.split(), env)).output
+
+    return output

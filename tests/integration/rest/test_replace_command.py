@@ -5,13 +5,12 @@ import json
 
 import pytest
 
-from tests.integration.rest.test_undo import env  # noqa: F401 - a fixture
 from tests.interruptions import run
 from tests.sim.undo.world import CLAIM, job, manifest
 
 
 @pytest.fixture
-def steer(env, tmp_path):  # noqa: F811
+def steer(env, tmp_path):
     async def result(command, *documents):
         (tmp_path / "file").write_text("\n---\n".join(map(json.dumps, documents)))
         return await asyncio.to_thread(run, command.split() + [f"--filename={tmp_path}/file"] * bool(documents), env)

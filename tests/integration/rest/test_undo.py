@@ -9,24 +9,11 @@ from contextlib import contextmanager
 from functools import partial
 from unittest.mock import AsyncMock
 
-import pytest
-
 from control.api.reads.history import HistoryReader
 from control.api.simulations import Simulations, UndoForecast
-from steersman import config as configuration
-from steersman.config import ClusterConfig
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.main import main
 from tests.interruptions import Scenario, interrupt_each_step, run
-
-
-@pytest.fixture
-def env(cluster, place, tmp_path):
-    cluster.tls("admin")
-    files = cluster.folder / "ca" / "ca.crt", cluster.folder / "admin.crt", cluster.folder / "admin.key"
-    config = ClusterConfig("test", (cluster.members[0].config.grpc_listen,), *files, place.rpartition("/")[2])
-    configuration.save(config, tmp_path / "config")
-    return {"STEERSMAN_CONFIG": str(tmp_path / "config")}
 
 
 def agree_at_a_terminal(*arguments):

@@ -1,19 +1,6 @@
 """What `steer volume` and `steer why` tell users about the trash, against a real member."""
 
-import asyncio
-
 import pytest
-
-from tests.integration.rest.test_undo import env  # noqa: F401 - a fixture
-from tests.interruptions import run
-
-
-@pytest.fixture
-def steer(env):  # noqa: F811
-    async def output(command):
-        return (await asyncio.to_thread(run, command.split(), env)).output
-
-    return output
 
 
 async def test_the_period_accepts_days(steer):

@@ -1,10 +1,7 @@
 """`steer why --fix` against a real member."""
 
-from tests.integration.rest.test_undo import env  # noqa: F401 - a fixture
-from tests.integration.rest.test_volume_commands import steer  # noqa: F401 - a fixture
 
-
-async def test_a_fix_needs_permission_and_confirmation(steer):  # noqa: F811
+async def test_a_fix_needs_permission_and_confirmation(steer):
     await steer("create deployment web --image nginx --replicas 0")
     await steer("rollout pause deployment/web")
     await steer("create rolebinding alice --clusterrole view --user alice")
@@ -17,7 +14,7 @@ async def test_a_fix_needs_permission_and_confirmation(steer):  # noqa: F811
     assert "Cause:   it is scaled to 0" in await steer("why deployment/web")
 
 
-async def test_a_fix_that_leaves_a_problem_is_an_error(steer):  # noqa: F811
+async def test_a_fix_that_leaves_a_problem_is_an_error(steer):
     await steer("run api --image nginx --labels app=frontend")  # no node runs it
     await steer("create service clusterip frontnd --tcp 80")
     output = await steer("why service/frontnd --fix --yes --timeout 1s")

@@ -33,8 +33,7 @@ from control.store.interface import (
     Txn,
 )
 from control.store.local import LocalStore
-from tests.integration.store.conftest import EtcdServers
-from tests.integration.store.test_etcd import opened
+from tests.integration.store.conftest import EtcdServers, opened
 from tests.patience import PATIENCE_S, until
 
 KEYS = [f"/core/pods/{namespace}/{name}" for namespace in ("a", "b") for name in ("x", "xy", "y")] + [

@@ -9,58 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.node import RaftConfig, TlsFiles
+from control.raft.node import RaftConfig
 from control.store.embedded import EmbeddedStore, open_embedded
 from control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from steersman.clock import SystemClock, SystemEntropy
+from tests.integration.store.conftest import NAMES, certificates
 from tests.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import StoreConformance, collect, commit
-
-NAMES = ("m0", "m1", "m2")
-
-
-def certificates(folder) -> dict[str, TlsFiles]:
-    """A CA and one certificate per member."""
-    import datetime as dt
-    import ipaddress
-
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-    from cryptography.x509.oid import NameOID
-
-    now = dt.datetime.now(dt.UTC)
-    ca_key = ec.generate_private_key(ec.SECP256R1())
-    ca_name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "test CA")])
-
-    def certify(subject: x509.Name, key, extensions) -> bytes:
-        builder = x509.CertificateBuilder(ca_name, subject, key.public_key(), x509.random_serial_number())
-        builder = builder.not_valid_before(now - dt.timedelta(hours=1)).not_valid_after(now + dt.timedelta(hours=1))
-        for extension in extensions:
-            builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
-        return builder.sign(ca_key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
-
-    ca = folder / "ca.crt"
-    ca.write_bytes(certify(ca_name, ca_key, [x509.BasicConstraints(ca=True, path_length=None)]))
-    files = {}
-    for name in NAMES:
-        key = ec.generate_private_key(ec.SECP256R1())
-        subject = x509.Name(
-            [
-                x509.NameAttribute(NameOID.COMMON_NAME, f"system:member:{name}"),
-                x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:members"),
-            ]
-        )
-        names = [x509.DNSName("localhost"), x509.DNSName(name), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]
-        certificate, private = folder / f"{name}.crt", folder / f"{name}.key"
-        certificate.write_bytes(certify(subject, key, [x509.SubjectAlternativeName(names)]))
-        private.write_bytes(
-            key.private_bytes(
-                serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-            )
-        )
-        files[name] = TlsFiles(ca, certificate, private)
-    return files
 
 
 class Cluster:

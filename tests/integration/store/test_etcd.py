@@ -31,17 +31,11 @@ from control.store.interface import (
     Txn,
 )
 from steersman.clock import SystemClock, SystemEntropy
-from tests.integration.store.conftest import EtcdServers
+from tests.integration.store.conftest import EtcdServers, opened
 from tests.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import DOCUMENT, SPLICE, WEB, StoreConformance, collect, commit
 
 LEASE_S = election.LEASE_S
-
-
-async def opened(etcd: EtcdServers, address: EtcdAddress, name: str = "m0", **more) -> EtcdStore:
-    store = EtcdStore(address, etcd.tls, name, SystemClock(), SystemEntropy(), advertise=f"{name}:7443", **more)
-    await store.start()
-    return store
 
 
 async def die(store: EtcdStore) -> None:

@@ -3,7 +3,7 @@
 import os
 
 from control.store import recovery
-from tests.unit.control.store.test_recovery import log  # noqa: F401 - a fixture
+from tests.unit.control.store.conftest import log  # noqa: F401 - a fixture
 
 
 def test_the_new_log_belongs_to_the_members_user(log):  # noqa: F811

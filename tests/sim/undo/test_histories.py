@@ -17,8 +17,8 @@ import pytest
 
 from control.registry import REGISTRY
 from steersman import ApiError
-from tests.integration.conformance.test_every_kind import EXAMPLES, example_of
 from tests.sim.undo.world import Document, World, definition, manifest, simulate, simulated, workload
+from tests.support.kinds import EXAMPLES, example_of
 
 USERS = ("alice", "bob", "carol")
 SEEDS = range(int(os.environ.get("STEERSMAN_UNDO_HISTORIES", "5")))

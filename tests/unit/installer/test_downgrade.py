@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import subprocess
-from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock, Mock
 
 import click
@@ -16,17 +15,7 @@ from installer.upgradecheck import downgrade
 from steersman.errors import unavailable
 from steersman.types import Node
 from steersman.version import VERSION
-from tests.unit.cli.commands.admin.test_defaults import add_k3s_objects, cluster
-
-
-def checks(*ignored, old_settings=None):
-    @asynccontextmanager
-    async def connect():
-        client = await cluster(old_settings)
-        await add_k3s_objects(client)
-        yield client
-
-    return Checks(connect, ignored, [])
+from tests.unit.installer.checks import checks
 
 
 def test_the_affected_objects_are_named(capsys):

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-import yaml
 
 from control.controllers.network import loadbalancer
 from control.member import bootstrap
@@ -17,10 +15,9 @@ from installer.upgradecheck.report import examine, judge
 from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import KINDS
 from steersman.version import VERSION
-from tests.unit.control.member.test_bootstrap import new_cluster
+from tests.support.clusters import new_cluster
+from tests.unit.installer.checks import CASES, UNAFFECTED
 
-CASES = yaml.safe_load(Path(__file__).with_name("upgrade_cases.yaml").read_text())
-UNAFFECTED = CASES.pop("unaffected")
 NODE = {
     "kind": "Node",
     "metadata": {"name": "node-1"},

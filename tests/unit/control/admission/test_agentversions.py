@@ -4,7 +4,7 @@ import pytest
 
 from control.admission import UPDATE, View, validate
 from steersman.errors import ApiError
-from tests.unit.control.admission.test_chain import HOME, request
+from tests.unit.control.admission.conftest import HOME, request
 
 SPEC = {"containers": [{"name": "app", "securityContext": {"appArmorProfile": {"type": "RuntimeDefault"}}}]}
 WORKLOAD = {"template": {"metadata": {}, "spec": SPEC}}

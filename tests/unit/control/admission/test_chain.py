@@ -24,36 +24,12 @@ from control.admission import (
     podsecurity,
     sysctls,
 )
-from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.errors import ApiError
+from tests.unit.control.admission.conftest import HOME, request
 
-HOME = View({"metadata": {"name": "ka"}, "status": {"phase": "Active"}})
 GONE = View(None)
 GOING = View({"metadata": {"name": "ka", "deletionTimestamp": "2026-01-01T00:00:00Z"}})
-
-
-def request(
-    kind: str,
-    operation: str = CREATE,
-    *,
-    spec: Any = None,
-    name: str = "a",
-    old: Any = None,
-    sub: str = "",
-    user: str = "",
-) -> Request:
-    resource = REGISTRY.find(kind=kind)
-    metadata = {"name": name, "namespace": "ka"} if resource.namespaced else {"name": name}
-    document = {"metadata": metadata, "spec": spec if spec is not None else {}}
-    return Request(
-        operation,
-        resource,
-        None if operation == DELETE else document,
-        old or (None if operation == CREATE else document),
-        sub,
-        Caller(user),
-    )
 
 
 def refused(write: Request, view: View = HOME) -> ApiError:

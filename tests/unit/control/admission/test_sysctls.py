@@ -3,7 +3,7 @@
 import pytest
 
 from control.admission import UPDATE, validate
-from tests.unit.control.admission.test_chain import HOME, request
+from tests.unit.control.admission.conftest import HOME, request
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from control.api.context import ApiContext
+from control.api.context import ApiContext, ClusterNetwork
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
@@ -15,6 +15,17 @@ from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
+
+CONTAINERS = [{"name": "web", "image": "app:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
+WEB = {
+    "apiVersion": "apps/v1",
+    "kind": "Deployment",
+    "metadata": {"name": "web"},
+    "spec": {
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": CONTAINERS}},
+    },
+}
 
 
 class ApiUnderTest:
@@ -70,3 +81,16 @@ async def api() -> ApiUnderTest:
 def bare() -> ApiUnderTest:
     """Without any namespace."""
     return ApiUnderTest()
+
+
+def node(name: str, **spec) -> dict:
+    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "spec": spec}
+
+
+def with_network(api, **network):
+    api.context = ApiContext(
+        api.store, api.leadership, api.clock, api.context.entropy, network=ClusterNetwork(**network)
+    )
+    api.handlers = Handlers(api.context)
+    api.client = api.client_of(api.admin)
+    return api.client

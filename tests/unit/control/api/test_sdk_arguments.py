@@ -7,7 +7,7 @@ import pytest
 
 from steersman import Cache, models, streams, types
 from steersman.errors import ApiError
-from tests.unit.control.api.test_sdk_calls import WEB
+from tests.unit.control.api.conftest import WEB
 
 
 async def test_dry_runs_change_nothing(api):

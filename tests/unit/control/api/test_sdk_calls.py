@@ -14,17 +14,8 @@ from steersman.controller import controller
 from steersman.errors import RolloutError
 from steersman.v1 import objects_pb2
 from tests.patience import until
+from tests.unit.control.api.conftest import WEB
 
-CONTAINERS = [{"name": "web", "image": "app:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
-WEB = {
-    "apiVersion": "apps/v1",
-    "kind": "Deployment",
-    "metadata": {"name": "web"},
-    "spec": {
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": CONTAINERS}},
-    },
-}
 NEW_IMAGE = {"spec": {"template": {"spec": {"containers": [{"name": "web", "image": "app:2"}]}}}}
 NAMES = ("deployments", "deployment", "deploy", "Deployment", "deployments.apps", "apps/v1/Deployment")
 

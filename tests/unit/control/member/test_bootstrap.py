@@ -8,23 +8,11 @@ from types import SimpleNamespace
 import pytest
 
 from control.api.cluster.members import MemberAddresses, Members
-from control.api.context import ApiContext
-from control.api.handlers import Handlers
-from control.api.leadership import Leadership
-from control.api.local import LocalTransport
-from control.ca.identity import member
 from control.member import bootstrap
 from control.store.local import LocalStore
-from steersman import AsyncClient
-from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import ApiError
 from steersman_common.foreign.values import local_path_class
-
-
-def new_cluster() -> tuple[LocalStore, AsyncClient]:
-    store = LocalStore(ManualClock())
-    context = ApiContext(store, Leadership("a", alone=True), ManualClock(), SeededEntropy(1))
-    return store, AsyncClient(LocalTransport(Handlers(context), member("a")))
+from tests.support.clusters import new_cluster
 
 
 async def test_an_empty_store_becomes_a_cluster_once():

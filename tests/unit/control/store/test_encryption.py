@@ -7,7 +7,7 @@ from control.store.encryption import DecryptionError, EncryptionKey, ValueCipher
 from control.store.interface import Delete, Put, Txn
 from control.store.mvcc import Budget, Mvcc
 from steersman.clock import SeededEntropy
-from tests.unit.control.store.test_embedded import SharedLog, opened
+from tests.unit.control.store.logs import SharedLog, opened
 
 OLD, NEW = EncryptionKey(b"o" * 32), EncryptionKey(b"n" * 32)
 KEY = "/core/secrets/default/db"

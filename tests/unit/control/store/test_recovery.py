@@ -6,37 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.core import Batch
 from control.raft.files import OsFiles
-from control.raft.messages import Entry, EntryKind, HardState, Membership
+from control.raft.messages import Membership
 from control.raft.wal import Wal
-from control.store import commands, recovery
-from control.store.interface import Cause, Put, Txn
+from control.store import recovery
 from control.store.mvcc import Mvcc
 from control.store.rebase import ORIGIN, REVISION_GAP
-
-THREE = Membership(frozenset("abc"), frozenset(), {name: f"{name}:1" for name in "abc"}, "old")
-
-
-def command(number: int) -> bytes:
-    txn = Txn((Put(f"/k{number}", b"{}"),), Cause(0, "test"))
-    return commands.encode(commands.Command(1_700_000_000_000 + number, (txn,)))
-
-
-@pytest.fixture
-def log(tmp_path):
-    """Make the folder of a member whose log ends with these terms."""
-
-    def make(name: str, terms: list[int], *, commit: int, cluster: str = "old"):
-        wal = Wal(OsFiles(tmp_path / name / "raft"))
-        wal.open(Membership(THREE.voters, THREE.learners, THREE.addresses, cluster))
-        entries = [Entry(1, 1, b"", EntryKind.EMPTY)]
-        entries += [Entry(number + 2, term, command(number)) for number, term in enumerate(terms)]
-        wal.save(Batch(HardState(terms[-1], "a", commit), tuple(entries), None, ()))
-        wal.close()
-        return tmp_path / name
-
-    return make
+from tests.unit.control.store.conftest import THREE
 
 
 def test_the_most_advanced_log_is_the_one_that_would_be_elected(log):

@@ -11,7 +11,7 @@ from net.dns.server import Question
 from net.dns.upstream import Upstream
 from net.view import NetworkView
 from steersman_common.corefile import parse
-from tests.unit.net.dns.test_server import add, make_server
+from tests.unit.net.dns.conftest import add, make_server
 
 WEB = "web.default.svc.cluster.local"
 DATA = {

@@ -8,7 +8,7 @@ from dnslib import DNSRecord
 
 from net.dns.failures import REPORT_PREFIX, ReportRequest, count_lookups
 from tests.patience import PATIENCE_S
-from tests.unit.net.dns.test_server import make_server
+from tests.unit.net.dns.conftest import make_server
 
 SEARCHES = ("default.svc.cluster.local", "svc.cluster.local", "cluster.local")
 POD = "127.0.0.2"

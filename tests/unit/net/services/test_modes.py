@@ -5,7 +5,7 @@ import pytest
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.modes import ServiceProxy
 from net.view import HostNetwork
-from tests.unit.net.services.test_rules import make_service
+from tests.unit.net.services.conftest import make_service
 
 
 @pytest.mark.parametrize("mode", ["nftables", "iptables", "ipvs"])

@@ -14,9 +14,8 @@ from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman.types import ObjectMeta
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
 from steersman_common.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
-from tests.unit.node.envoy.test_configuration import OTHER, OWN, configuration, inputs, piece, service, unpacked
+from tests.unit.node.envoy.conftest import OTHER, OWN, inputs, piece, service, unpacked
 
-__all__ = ["configuration"]
 TABLE = "mesh-default.web-80"
 
 

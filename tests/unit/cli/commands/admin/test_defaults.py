@@ -7,13 +7,12 @@ from types import SimpleNamespace
 import click
 import pytest
 
-from control.member import bootstrap
 from steersman.version import VERSION
 from steersman_cli.commands.admin.defaults import DEFAULTS, review
-from steersman_cli.doctor import cluster as doctor
+from steersman_cli.doctor import bootstrapped as doctor
 from steersman_common import trash
 from steersman_common.clusteridentity import CREATED_BY_VERSION
-from tests.unit.control.member.test_bootstrap import new_cluster
+from tests.support.clusters import add_k3s_objects, bootstrapped
 
 
 @pytest.fixture(autouse=True)
@@ -24,25 +23,16 @@ def current_member(monkeypatch):
     monkeypatch.setattr("steersman.AsyncClient.cluster_status", status)
 
 
-async def cluster(old_settings=None, **options):
-    _, client = new_cluster()
-    if old_settings is not None:
-        metadata = {"name": "kube-system", "annotations": old_settings}
-        await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-    await bootstrap.ensure(client, "10.96.0.0/16", "10.96.0.10", **options)
-    return client
-
-
 async def settings(client):
     return (await client.get("namespaces", "kube-system"))["metadata"].get("annotations", {})
 
 
 async def test_a_new_cluster_records_its_version_and_has_nothing_to_adopt():
-    assert await review(await cluster()) == {"createdByVersion": VERSION, "defaults": []}
+    assert await review(await bootstrapped()) == {"createdByVersion": VERSION, "defaults": []}
 
 
 async def test_adopting_every_default_gives_the_settings_of_a_new_cluster():
-    old, new = await cluster({}), await cluster(balance_on_nodes=True)
+    old, new = await bootstrapped({}), await bootstrapped(balance_on_nodes=True)
     spec = {"type": "LoadBalancer", "ports": [{"port": 5432}]}
     await old.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": spec})
     forecasts = [effect for row in (await review(old))["defaults"] for effect in row["forecast"]]
@@ -57,40 +47,22 @@ async def test_adopting_every_default_gives_the_settings_of_a_new_cluster():
 
 
 async def test_an_administrators_setting_is_kept():
-    client = await cluster({trash.PERIOD: "0"})
+    client = await bootstrapped({trash.PERIOD: "0"})
     with pytest.raises(click.ClickException, match="your own setting"):
         await review(client, tuple(DEFAULTS))
     assert await settings(client) == {trash.PERIOD: "0"}
 
 
 async def test_a_default_is_not_adopted_while_an_agent_lacks_it():
-    client = await cluster({})
+    client = await bootstrapped({})
     status = {"nodeInfo": {"kubeletVersion": "v1.37.0+steersman.0.3.0"}}
     await client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}, "status": status})
     with pytest.raises(click.ClickException, match="upgrade all members and agents"):
         await review(client, ("volume-trash",))
 
 
-async def add_k3s_objects(client):
-    backend = {"defaultBackend": {"service": {"name": "lb", "port": {"number": 80}}}}
-    for name, spec in {"guarded": backend, "classy": backend | {"ingressClassName": "traefik"}}.items():
-        metadata = {
-            "name": name,
-            "namespace": "kube-public",
-            "annotations": {"traefik.ingress.kubernetes.io/router.middlewares": "auth"},
-        }
-        await client.create(
-            {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec}
-        )
-    metadata = {"name": "lb", "annotations": {"metallb.io/loadBalancerIPs": "192.0.2.9"}}
-    spec = {"type": "LoadBalancer", "ports": [{"port": 80}]}
-    await client.create({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
-    status = {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}
-    await client.patch("services", "lb", {"status": status}, subresource="status")
-
-
 async def test_the_forecast_says_what_would_happen():
-    client = await cluster({})
+    client = await bootstrapped({})
     await add_k3s_objects(client)
     forecast = "\n".join((await review(client))["defaults"][0]["forecast"])
     assert "ingress/guarded -n kube-public: requests would be rejected" in forecast
@@ -98,7 +70,7 @@ async def test_the_forecast_says_what_would_happen():
 
 
 async def test_doctor_warns_until_a_default_is_adopted_or_declined_and_the_forecast_names_routers():
-    client = await cluster({CREATED_BY_VERSION: "0.4.0", "steersman.io/default-image-quota": "100%"})
+    client = await bootstrapped({CREATED_BY_VERSION: "0.4.0", "steersman.io/default-image-quota": "100%"})
     await client.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
     for name, added in {"vpn": ["NET_ADMIN"], "web": ["CHOWN"]}.items():
         spec = {"containers": [{"name": "c", "image": "i", "securityContext": {"capabilities": {"add": added}}}]}
@@ -111,7 +83,7 @@ async def test_doctor_warns_until_a_default_is_adopted_or_declined_and_the_forec
 
 
 async def test_the_forecast_names_the_pods_that_apparmor_would_restrict():
-    client = await cluster({CREATED_BY_VERSION: "0.4.0"})
+    client = await bootstrapped({CREATED_BY_VERSION: "0.4.0"})
     await client.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
     mounts = {"capabilities": {"add": ["SYS_ADMIN"]}}
     exempt = {"named": mounts | {"appArmorProfile": {"type": "Unconfined"}}, "root": mounts | {"privileged": True}}

@@ -13,7 +13,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.ranges import dualstack
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import Ipv6Ranges
-from tests.unit.control.api.writes.test_allocation import node, with_network
+from tests.unit.control.api.conftest import node, with_network
 
 
 async def enable(

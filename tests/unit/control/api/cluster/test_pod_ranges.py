@@ -9,7 +9,7 @@ from control.ca.identity import Caller
 from control.controllers.network.addresspool import parse_pool
 from steersman import ApiError
 from steersman.v1.cluster_pb2 import ListPodRangesRequest, PodRangeRequest
-from tests.unit.control.api.writes.test_allocation import node, with_network
+from tests.unit.control.api.conftest import node, with_network
 
 ADDED = PodRangeRequest(cidr="10.9.0.0/23")
 

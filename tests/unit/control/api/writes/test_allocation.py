@@ -6,10 +6,9 @@ import asyncio
 
 import pytest
 
-from control.api.context import ApiContext, ClusterNetwork
-from control.api.handlers import Handlers
 from control.api.writes.allocation import CLUSTER_IPS, NODE_CIDRS, NODE_PORTS
 from steersman import ApiError
+from tests.unit.control.api.conftest import node, with_network
 
 
 def service(name: str, **spec) -> dict:
@@ -19,19 +18,6 @@ def service(name: str, **spec) -> dict:
         "metadata": {"name": name},
         "spec": {"ports": [{"port": 80}], **spec},
     }
-
-
-def node(name: str, **spec) -> dict:
-    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "spec": spec}
-
-
-def with_network(api, **network):
-    api.context = ApiContext(
-        api.store, api.leadership, api.clock, api.context.entropy, network=ClusterNetwork(**network)
-    )
-    api.handlers = Handlers(api.context)
-    api.client = api.client_of(api.admin)
-    return api.client
 
 
 async def test_a_service_gets_an_address_and_gives_it_back(api):

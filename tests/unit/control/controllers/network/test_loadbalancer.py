@@ -11,18 +11,7 @@ from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.holders import held_ports
-
-POOL = parse_pool("192.0.2.1-192.0.2.2")
-
-
-def service(name: str, *ports: int, ingress: Any = (), annotations: Any = None, **spec: Any) -> Service:
-    return Service.from_dict(
-        {
-            "metadata": {"name": name, "namespace": "default", "uid": name, "annotations": annotations or {}},
-            "spec": {"type": "LoadBalancer", "ports": [{"port": port} for port in ports or (80,)], **spec},
-            "status": {"loadBalancer": {"ingress": list(ingress)}},
-        }
-    )
+from tests.unit.control.controllers.network.balancers import POOL, service
 
 
 def given(now: Any, *services: Service, pool: Any = POOL) -> tuple[dict[str, str], list[str]]:

@@ -12,8 +12,7 @@ from steersman._reconciliation.intents import Patch
 from steersman.types import Namespace
 from steersman_common import foreign
 from steersman_common.foreign.values import LB_POOL, METALLB_PREFIXES, METALLB_WEBHOOK
-from tests.unit.control.controllers.network.test_loadbalancer import POOL, service
-from tests.unit.control.controllers.network.test_nodebalancer import NOW, A, B, patched, served, settled
+from tests.unit.control.controllers.network.balancers import NOW, POOL, A, B, patched, served, service, settled
 
 
 def assigned(*services, enabled="true", webhook=None):

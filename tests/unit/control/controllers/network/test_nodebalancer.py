@@ -1,19 +1,14 @@
 from __future__ import annotations
 
-import datetime as dt
 from typing import Any
 
 import pytest
 
 from control.controllers.network.loadbalancer import CLASS
-from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, View, reconcile, taken_ports
-from steersman._mergepatch import merge_patch
-from steersman._reconciliation.intents import Patch
+from control.controllers.network.nodebalancer import CLOUD_FINALIZER, taken_ports
 from steersman.types import Node, Service
 from steersman_common.nodebalancer import condition_of
-
-NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
-A, B = Host("a", "192.0.2.1"), Host("b", "192.0.2.2")
+from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
 
 
 def service(key: str, *ports: int, **spec: Any) -> Service:
@@ -24,23 +19,6 @@ def service(key: str, *ports: int, **spec: Any) -> Service:
             "spec": {"type": "LoadBalancer", "ports": [{"port": port} for port in ports], **spec},
         }
     )
-
-
-def patched(original: Service, **patch: Any) -> Service:
-    return Service.from_dict(merge_patch(original.to_dict(), patch))
-
-
-def settled(*services: Service, hosts: tuple[Host, ...] = (A, B), **view: Any) -> list[Service]:
-    """The Services after one round. A second round must write nothing."""
-    intents = reconcile(View(services, hosts, **view), NOW).intents
-    patches = {intent.name: intent.patch for intent in intents if isinstance(intent, Patch)}
-    after = [patched(before, **patches.get(before.name, {})) for before in services]
-    assert reconcile(View(tuple(after), hosts, **view), NOW).intents == ()
-    return after
-
-
-def served(balancer: Service) -> dict[str, list[int]]:
-    return {entry.ip: [port.port for port in entry.ports] for entry in balancer.status.load_balancer.ingress}
 
 
 def test_ready_nodes_are_listed_in_a_mode_that_older_agents_ignore():

@@ -7,7 +7,7 @@ from control.ingress.acme.ledger import MAX_ENTRIES, Ledger
 from control.ingress.acme.requests import Request
 from control.ingress.acme.storage import Storage
 from control.member import bootstrap
-from tests.unit.control.member.test_bootstrap import new_cluster
+from tests.support.clusters import new_cluster
 
 
 async def storage_of_a_cluster():

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.control.ingress.gateway.test_translation import HTTPS, POLICY
-from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Cluster, gateway, route
 
 CA = "---\nkind: ConfigMap\nmetadata: {name: ca}\ndata: {ca.crt: '-----BEGIN CERTIFICATE-----'}\n"
 

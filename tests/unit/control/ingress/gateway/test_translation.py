@@ -4,9 +4,7 @@ import pytest
 
 from control.ingress.gateway.attachment import domains
 from tests.unit.control.ingress.asking import service_of
-from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Cluster, gateway, route
-
-HTTPS = "name: https, port: 443, protocol: HTTPS, hostname: a.example, tls: {certificateRefs: [{name: cert}]}"
+from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Cluster, gateway, route
 
 
 def test_a_route_attaches_and_every_status_shows_it():
@@ -220,13 +218,6 @@ def test_a_filter_that_is_not_served_lets_nothing_pass():
     cluster = Cluster(gateway(HTTP), route(spec))
     assert cluster.ask("http://a.example/").status == 500
     assert cluster.reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
-
-
-POLICY = """---
-kind: BackendTLSPolicy
-metadata: {name: tls}
-spec: {targetRefs: [{group: "", kind: Service, name: web}], validation: {hostname: web.example, wellKnownCACertificates: System}}
-"""
 
 
 def test_a_policy_has_backends_spoken_to_by_tls():

@@ -46,6 +46,12 @@ kind: Secret
 metadata: {{name: cert, namespace: elsewhere}}
 data: {{tls.crt: {PEM}, tls.key: {PEM}}}
 """
+HTTPS = "name: https, port: 443, protocol: HTTPS, hostname: a.example, tls: {certificateRefs: [{name: cert}]}"
+POLICY = """---
+kind: BackendTLSPolicy
+metadata: {name: tls}
+spec: {targetRefs: [{group: "", kind: Service, name: web}], validation: {hostname: web.example, wellKnownCACertificates: System}}
+"""
 
 
 class Cluster:
