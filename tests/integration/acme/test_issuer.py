@@ -169,6 +169,7 @@ async def test_the_ca_is_verified_alike_in_every_python(pki, trusted, outcome):
 
     [port], tls = free_ports(1), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(pki.certificate, pki.key)
+    pki.certificate.write_bytes(pki.certificate.read_bytes().removesuffix(pki.ca_certificate.read_bytes()))
     settings = AcmeSettings("a@example.com", f"https://127.0.0.1:{port}/dir", getattr(pki, trusted, None))
     account = Account(settings, new_key(), CLOCK)
     async with serving(refuse, port, tls):
