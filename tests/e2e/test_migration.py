@@ -70,7 +70,7 @@ def write_images(path: Path) -> None:
         writer.finish()
 
 
-class Cluster:
+class KubectlNamespace:
     """One namespace of a cluster, through kubectl and Helm."""
 
     def __init__(self, kubeconfig: str | Path, namespace: str) -> None:
@@ -132,11 +132,11 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @contextmanager
-def both_clusters(lab: Lab) -> Iterator[tuple[Cluster, Cluster]]:
+def both_clusters(lab: Lab) -> Iterator[tuple[KubectlNamespace, KubectlNamespace]]:
     name = f"test-{SystemEntropy().suffix()}"
     old, new = (
-        Cluster(os.environ["STEERSMAN_SOURCE_KUBECONFIG"], name),
-        Cluster(lab.config.with_name("kubeconfig"), name),
+        KubectlNamespace(os.environ["STEERSMAN_SOURCE_KUBECONFIG"], name),
+        KubectlNamespace(lab.config.with_name("kubeconfig"), name),
     )
     old.run(f"kubectl create namespace {name}")
     try:
@@ -180,7 +180,7 @@ def test_postgresql_moves_with_all_rows_and_helm_upgrades_it_in_both_clusters(la
 
 
 def test_files_keep_their_metadata_and_all_kinds_of_writers_stop(lab: Lab) -> None:
-    def specs(cluster: Cluster) -> list[Document]:
+    def specs(cluster: KubectlNamespace) -> list[Document]:
         return [workload["spec"] for workload in cluster.get("deployments,daemonsets,cronjobs,hpa")]
 
     with both_clusters(lab) as (old, new):

@@ -9,13 +9,13 @@ import traceback
 from collections.abc import Callable
 
 from tests.sim.raft.bugs import Bug
-from tests.sim.raft.simulator import World
+from tests.sim.raft.simulator import RaftSimulation
 from tests.sim.store.bugs import StoreBug
 from tests.sim.store.world import StoreWorld
 
-Make = Callable[..., World]
+Make = Callable[..., RaftSimulation]
 WORLDS: dict[str, Make] = {
-    "raft": lambda seed, bug, **more: World(seed, bug=Bug(bug), **more),
+    "raft": lambda seed, bug, **more: RaftSimulation(seed, bug=Bug(bug), **more),
     "store": lambda seed, bug, **more: StoreWorld(seed, bug=StoreBug(bug), **more),
 }
 BUGS = {"raft": [bug.value for bug in Bug], "store": [bug.value for bug in StoreBug]}

@@ -60,7 +60,7 @@ class Issuer:
         return self.keys.sign({"iss": self.url, "aud": "cluster", "sub": "jane", "exp": expires, **claims})
 
 
-class World:
+class Callers:
     """The cluster, seen by whoever shows what."""
 
     def __init__(self, cluster: Cluster, issuer: Issuer) -> None:
@@ -78,7 +78,7 @@ class World:
 
 
 @pytest.fixture(scope="module")
-async def world(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[World]:
+async def world(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Callers]:
     folder = tmp_path_factory.mktemp("authentication")
     issuer = Issuer(folder)
     (folder / "tokens.csv").write_text('hush,joe,7,"dev,ops"\n')
@@ -87,7 +87,7 @@ async def world(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[World
     await issuer.start()
     try:
         await cluster.start()
-        yield World(cluster, issuer)
+        yield Callers(cluster, issuer)
     finally:
         await cluster.stop()
         await issuer.stop()

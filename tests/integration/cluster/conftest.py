@@ -22,7 +22,7 @@ from tests.integration.processes import MemberProcess, steer_control
 from tests.patience import PATIENCE_S
 
 
-class World:
+class MemberProcesses:
     """A CA, an administrator, and every member there ever was."""
 
     def __init__(self, folder: Path) -> None:
@@ -108,8 +108,8 @@ class World:
 
 
 @pytest.fixture
-def world(tmp_path: Path) -> Iterator[World]:
-    found = World(tmp_path)
+def world(tmp_path: Path) -> Iterator[MemberProcesses]:
+    found = MemberProcesses(tmp_path)
     try:
         yield found
     finally:

@@ -26,7 +26,7 @@ from steersman_common.inspections import FindRoute, Url
 from tests.integration.envoy.conftest import Node
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
-from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Translated, gateway, route
 
 CARTS = """
 rules:
@@ -39,7 +39,7 @@ rules:
 
 
 def serve(node: Node, *manifests: str, pool: bool = False) -> None:
-    cluster = Cluster(*manifests, pool=pool)
+    cluster = Translated(*manifests, pool=pool)
     node.tell_hosts(cluster.tables, cluster.ports.values())
 
 

@@ -274,7 +274,7 @@ DIRECTIVES = st.sampled_from(
 )
 
 
-class World:
+class FuzzedApi:
     """A member with an empty store, and the rule that nothing but a refusal below 500 may come of a request."""
 
     def __init__(self) -> None:
@@ -316,7 +316,7 @@ def encoded(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False).encode("utf-8", "replace")
 
 
-async def _default_namespace(world: World) -> None:
+async def _default_namespace(world: FuzzedApi) -> None:
     await world.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
 
 
@@ -324,7 +324,7 @@ def run(scenario: Any) -> None:
     """A scenario in a world of its own; no loop outlives it, for hypothesis calls this again and again."""
 
     async def whole() -> None:
-        world = World()
+        world = FuzzedApi()
         await _default_namespace(world)
         await scenario(world)
 
@@ -338,7 +338,7 @@ def run(scenario: Any) -> None:
 def test_documents_from_the_schemas_are_stored_or_refused(mode: str, data: Any) -> None:
     document = data.draw(RESOURCES.flatmap(documents))
 
-    async def scenario(world: World) -> None:
+    async def scenario(world: FuzzedApi) -> None:
         made = await world.create(document, pb.WriteOptions.FieldValidation.Value(mode))
         if made is not None:
             await world.steady(made)
@@ -355,7 +355,7 @@ def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) ->
     subresource = data.draw(st.sampled_from(["", "", "", "status", "scale", "ephemeralcontainers", "nope"]))
     force = patch_type == "APPLY" and data.draw(st.booleans())
 
-    async def scenario(world: World) -> None:
+    async def scenario(world: FuzzedApi) -> None:
         assert await world.create(good) is not None
         for number, body in enumerate(bodies):
             request = pb.PatchRequest(
@@ -378,7 +378,7 @@ def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) ->
 @bounded
 @given(data=st.data(), good=st.sampled_from(GOOD), subresource=st.sampled_from(["", "", "status", "scale", "finalize"]))
 def test_mutations_of_good_documents_update_or_are_refused(data: Any, good: Any, subresource: str) -> None:
-    async def scenario(world: World) -> None:
+    async def scenario(world: FuzzedApi) -> None:
         made = await world.create(good)
         assert made is not None
         request = pb.UpdateRequest(
@@ -410,7 +410,7 @@ def damaged(draw: Any) -> bytes:
     patch_type=st.sampled_from([0, 1, 2, 3, 4]),
 )
 def test_bytes_that_are_no_documents_are_refused(body: bytes, patch_type: int) -> None:
-    async def scenario(world: World) -> None:
+    async def scenario(world: FuzzedApi) -> None:
         assert await world.create(GOOD[0]) is not None
         await world.call("create", pb.CreateRequest(object=pb.Object(json=body)))
         await world.call(

@@ -59,7 +59,7 @@ SECRET = "abcdef.0123456789abcdef"
 
 
 @dataclass
-class Cluster:
+class FakeClient:
     """The state of the cluster, with the methods of `Client` that the installer calls."""
 
     addresses: dict[str, str] = field(default_factory=dict)  # of the members
@@ -127,7 +127,7 @@ class Cluster:
 
 @dataclass
 class Model:
-    cluster: Cluster = field(default_factory=Cluster)
+    cluster: FakeClient = field(default_factory=FakeClient)
     foundings: int = 0
     others_are_up: bool = True
     enabled: set[str] = field(default_factory=set)
@@ -192,7 +192,7 @@ class Machine:
         if unit == MEMBER and not has_log(layout.member_data):
             if "--join=" not in layout.first_start.read_text():
                 model.foundings += 1
-                model.cluster = Cluster({NAME: ADDRESS})
+                model.cluster = FakeClient({NAME: ADDRESS})
             elif NAME not in model.cluster.learners:
                 del model.running[unit]
                 return
@@ -306,7 +306,9 @@ class Machine:
                     raise unavailable("connection refused")
                 return getattr(model.cluster, method)(*arguments, **options)
 
-        return nullcontext(SimpleNamespace(**{name: partial(call, name) for name in vars(Cluster) if name[0] != "_"}))
+        return nullcontext(
+            SimpleNamespace(**{name: partial(call, name) for name in vars(FakeClient) if name[0] != "_"})
+        )
 
     def _prepare_join(self, *_: Any) -> node_pb2.PrepareJoinResponse:
         keys = files.PkiFolder(self.root / "ca").shared_files()

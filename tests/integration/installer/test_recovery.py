@@ -36,7 +36,7 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.backup.restore import Outcome
 from steersman_common import snapshots
-from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Cluster, Machine, Model
+from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, FakeClient, Machine, Model
 from tests.interruptions import Result, Scenario, interrupt_each_step
 from tests.interruptions.steps import INJECTED, Injector
 from tests.restic import create_repository
@@ -78,7 +78,7 @@ class RecoveringMachine(Machine):
         if unit == MEMBER and not had_log and NAME in model.cluster.learners:
             self.write_log("new", frozenset([NAME]))
         elif unit == MEMBER and had_log and recovery.inspect(self.layout.member_data).voters == [NAME]:
-            model.cluster = Cluster({NAME: ADDRESS}, objects=model.cluster.objects)
+            model.cluster = FakeClient({NAME: ADDRESS}, objects=model.cluster.objects)
 
     def _run(self, *arguments: str) -> int:
         def running(_: object, addresses: dict[str, str]) -> list[Peer]:

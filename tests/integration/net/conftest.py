@@ -116,7 +116,7 @@ class Host:
         )
 
 
-class World:
+class LinkedHosts:
     """The hosts, what the cluster looks like, and pods made on demand."""
 
     ip = staticmethod(ip)
@@ -221,14 +221,14 @@ def ip_family() -> str:
 
 
 @pytest.fixture
-def bare_world(request: pytest.FixtureRequest, tmp_path: Path, ip_family: str) -> Iterator[World]:
+def bare_world(request: pytest.FixtureRequest, tmp_path: Path, ip_family: str) -> Iterator[LinkedHosts]:
     """Three hosts on one segment, no pod network yet.
 
     A DNS server, which also answers health checks, is a process to start: only the hosts whose numbers a test names in
     `@pytest.mark.dns` have one.
     """
     marker = request.node.get_closest_marker("dns")
-    world = World(tmp_path, ip_family)
+    world = LinkedHosts(tmp_path, ip_family)
     try:
         world.build(3, marker.args if marker else ())
         yield world
@@ -237,7 +237,7 @@ def bare_world(request: pytest.FixtureRequest, tmp_path: Path, ip_family: str) -
 
 
 @pytest.fixture
-async def world(bare_world: World) -> AsyncIterator[World]:
+async def world(bare_world: LinkedHosts) -> AsyncIterator[LinkedHosts]:
     """Three hosts with their pod networks started and knowing each other."""
     try:
         for host in bare_world.hosts:

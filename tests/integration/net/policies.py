@@ -16,7 +16,7 @@ from tests.integration.net.packets import tcp, udp
 REFUSED_S = 0.4  # a packet that is dropped is waited for so long; the same way was open a moment before
 
 
-class Cluster:
+class PolicedPods:
     """Pods with labels, and the policies that each host is sent."""
 
     def __init__(self, world: Any) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from net.plan import BRIDGE, POD_ROLE, mac_of
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.policies import Cluster
+from tests.integration.net.policies import PolicedPods
 
 PORT = 5353
 
@@ -24,7 +24,7 @@ def send(address: str) -> None:
 
 
 async def test_an_isolated_pod_reaches_nothing_by_mac_address_or_link_local_address(world):
-    host, cluster = world.hosts[0], Cluster(world)
+    host, cluster = world.hosts[0], PolicedPods(world)
     client, server = await cluster.pod("client", host), await cluster.pod("server", host)
     await cluster.policy("deny-all", policyTypes=["Ingress", "Egress"])
     for number, (netns, link) in enumerate(((host.netns, BRIDGE), (server.netns, "eth0"), (client.netns, "eth0")), 1):

@@ -8,7 +8,7 @@ import pytest
 
 from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.policies import Cluster
+from tests.integration.net.policies import PolicedPods
 from tests.patience import until
 
 __all__ = ["client", "ip_family"]  # fixtures
@@ -16,7 +16,7 @@ __all__ = ["client", "ip_family"]  # fixtures
 
 async def test_pods_services_published_ports_and_policies_work_over_ipv6(world, client):
     first, second, _ = world.hosts
-    cluster = Cluster(world)
+    cluster = PolicedPods(world)
     server, near, far = [await cluster.pod(*place) for place in (("server", first), ("near", first), ("far", second))]
     on_loopback = {"containerPort": 8080, "hostPort": 8082, "hostIP": "::1"}
     published = await world.pod(first, {"containerPort": 8080, "hostPort": 8081}, on_loopback)

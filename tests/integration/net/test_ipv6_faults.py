@@ -21,7 +21,7 @@ from tests.integration.net.conftest import health
 from tests.integration.net.firewalls import is_blocked, is_healthy, make_ready, restart, run
 from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, tcp, udp
-from tests.integration.net.policies import Cluster
+from tests.integration.net.policies import PolicedPods
 from tests.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.suite("ipv6")
@@ -151,7 +151,7 @@ async def test_dns_answers_and_udp_clients_follow_a_new_endpoint(world):
 
 
 async def test_a_new_policy_ends_an_open_connection(world):
-    cluster = Cluster(world)
+    cluster = PolicedPods(world)
     pod, server = await cluster.pod("client", world.hosts[0]), await cluster.pod("server", world.hosts[1])
     with (
         await world.in_netns(server.netns, lambda: socket.create_server(("::", 8080), family=socket.AF_INET6)),

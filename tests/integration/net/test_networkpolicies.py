@@ -12,7 +12,7 @@ import pytest
 from steersman.types import EndpointSlice
 from steersman_common.ipfamilies import IPV4, IPV6
 from tests.integration.net.packets import answering, tcp, udp
-from tests.integration.net.policies import Cluster
+from tests.integration.net.policies import PolicedPods
 from tests.patience import PATIENCE_S, until
 
 
@@ -23,9 +23,9 @@ def ip_family(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-async def cluster(world: Any) -> AsyncIterator[Cluster]:
+async def cluster(world: Any) -> AsyncIterator[PolicedPods]:
     """A web server on the first host; clients beside it and on the second."""
-    cluster = Cluster(world)
+    cluster = PolicedPods(world)
     cluster.web = await cluster.pod("web", world.hosts[0])
     cluster.near = await cluster.pod("near", world.hosts[0])
     cluster.far = await cluster.pod("far", world.hosts[1])

@@ -13,7 +13,7 @@ from net.plan import POD_ROLE, mac_of
 from steersman.types import Namespace
 from steersman_common.podsources import ALLOWED_SOURCES, CHECKED
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
-from tests.integration.net.policies import Cluster
+from tests.integration.net.policies import PolicedPods
 
 PORT = 5353
 
@@ -40,7 +40,7 @@ def senders(receiver: socket.socket) -> list[str]:
 
 
 async def test_other_source_addresses_need_an_administrators_permission(world):
-    host, cluster = world.hosts[0], Cluster(world)
+    host, cluster = world.hosts[0], PolicedPods(world)
     router, near, server = [
         await cluster.pod(name, host, space) for name, space in (("r", "b"), ("n", "c"), ("s", "c"))
     ]
@@ -78,7 +78,7 @@ async def test_other_source_addresses_need_an_administrators_permission(world):
 
 
 async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rules(world):
-    host, cluster = world.hosts[0], Cluster(world)
+    host, cluster = world.hosts[0], PolicedPods(world)
     await annotate(cluster, "kube-system", CHECKED, "true")
     pod, server = await world.pod(host), await world.pod(host)
     mac = mac_of(server.addresses[0], POD_ROLE)
@@ -93,7 +93,7 @@ async def test_a_new_pod_cannot_take_a_neighbours_mac_address_and_leaves_no_rule
 
 @pytest.mark.parametrize("ip_family", ["ipv4"])
 async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packets(world):
-    host, cluster = world.hosts[0], Cluster(world)
+    host, cluster = world.hosts[0], PolicedPods(world)
     await host.network.stop()
     host.network = host.make_network(loopback_balancer_cidr="127.77.0.0/24")
     await host.network.start(host.pod_cidr)
@@ -122,6 +122,6 @@ async def test_a_kernel_that_refuses_the_table_runs_pods_and_is_reported(world, 
     monkeypatch.setattr(guards, "bridge_table", lambda _rules: refused)
     host = world.hosts[0]
     world.ip("netns", "exec", host.netns, "nft", f"delete table {refused.name}")
-    await annotate(Cluster(world), "kube-system", CHECKED, "true")
+    await annotate(PolicedPods(world), "kube-system", CHECKED, "true")
     await world.pod(host)
     assert (await host.network.self_test()).reason == "SourcesNotChecked"

@@ -18,7 +18,7 @@ from tests.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import StoreConformance, collect, commit
 
 
-class Cluster:
+class ReplicatedStores:
     """Three members that can be stopped and started again."""
 
     def __init__(self, folder) -> None:
@@ -53,8 +53,8 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster(tmp_path) -> AsyncIterator[Cluster]:
-    cluster = Cluster(tmp_path)
+async def cluster(tmp_path) -> AsyncIterator[ReplicatedStores]:
+    cluster = ReplicatedStores(tmp_path)
     await asyncio.gather(*(cluster.start(name) for name in NAMES))
     yield cluster
     for name in list(cluster.stores):
@@ -64,7 +64,7 @@ async def cluster(tmp_path) -> AsyncIterator[Cluster]:
 
 class TestEmbeddedCluster(StoreConformance):
     @pytest.fixture
-    async def store(self, cluster: Cluster) -> EmbeddedStore:
+    async def store(self, cluster: ReplicatedStores) -> EmbeddedStore:
         return await cluster.leader()
 
 
@@ -76,7 +76,7 @@ async def barrier(store: EmbeddedStore) -> int:
                 return await store.barrier()
 
 
-async def test_a_barrier_on_any_member_sees_what_another_acknowledged(cluster: Cluster) -> None:
+async def test_a_barrier_on_any_member_sees_what_another_acknowledged(cluster: ReplicatedStores) -> None:
     leader = await cluster.leader()
     for number in range(20):
         result = await commit(leader, Put("/a/x/1", b"%d" % number))
@@ -85,7 +85,7 @@ async def test_a_barrier_on_any_member_sees_what_another_acknowledged(cluster: C
             assert (await store.get("/a/x/1")).value == b"%d" % number
 
 
-async def test_watches_on_every_member_tell_the_same(cluster: Cluster) -> None:
+async def test_watches_on_every_member_tell_the_same(cluster: ReplicatedStores) -> None:
     leader = await cluster.leader()
     watches = [store.watch("/a/", 0) for store in cluster.stores.values()]
     await asyncio.gather(*(leader.commit([Txn((Put(f"/a/x/{n % 7}", b"%d" % n),))]) for n in range(100)))
@@ -93,7 +93,7 @@ async def test_watches_on_every_member_tell_the_same(cluster: Cluster) -> None:
     assert events[0] == events[1] == events[2]
 
 
-async def test_acknowledged_writes_survive_the_leaders_end_and_a_restart_of_all(cluster: Cluster) -> None:
+async def test_acknowledged_writes_survive_the_leaders_end_and_a_restart_of_all(cluster: ReplicatedStores) -> None:
     acknowledged: dict[str, int] = {}
 
     async def write(count: int, mark: str) -> None:
@@ -123,7 +123,7 @@ async def test_acknowledged_writes_survive_the_leaders_end_and_a_restart_of_all(
 
 
 async def test_a_member_that_was_away_gets_a_snapshot_with_history(tmp_path) -> None:
-    cluster = Cluster(tmp_path)
+    cluster = ReplicatedStores(tmp_path)
     small = {"snapshot_entries": 50, "trailing_entries": 5, "trailing_bytes": 1000}
     try:
         await asyncio.gather(*(cluster.start(name, **small) for name in NAMES))
@@ -157,8 +157,8 @@ def small_folder(tmp_path) -> Iterator[Path]:
 
 
 @pytest.fixture
-async def small_disks(small_folder: Path) -> AsyncIterator[Cluster]:
-    cluster = Cluster(small_folder)
+async def small_disks(small_folder: Path) -> AsyncIterator[ReplicatedStores]:
+    cluster = ReplicatedStores(small_folder)
     await asyncio.gather(*(cluster.start(name) for name in NAMES))
     yield cluster
     for name in list(cluster.stores):
@@ -178,7 +178,7 @@ def fill(folder) -> None:
 
 
 async def test_on_full_disks_everything_can_be_removed_and_writes_go_on_when_there_is_room(
-    small_disks: Cluster,
+    small_disks: ReplicatedStores,
 ) -> None:
     cluster = small_disks
 

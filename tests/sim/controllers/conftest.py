@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Any
 
 import pytest
 
@@ -18,7 +19,7 @@ TURNS = 40  # turns of the event loop in which a change surely went through stor
 RETRY_S = 0.2  # delays below this are back-offs
 
 
-class World(SimulatedCluster):
+class CheckedCluster(SimulatedCluster):
     """The cluster under simulation.
 
     `shuffled` lets everyone act in an order that changes from turn to turn, by the seed.
@@ -89,8 +90,8 @@ class World(SimulatedCluster):
 
 
 @asynccontextmanager
-async def running(seed: int = 1, prometheus: Prometheus | None = None) -> AsyncIterator[World]:
-    world = World(seed, prometheus)
+async def running(seed: int = 1, prometheus: Prometheus | None = None) -> AsyncIterator[CheckedCluster]:
+    world = CheckedCluster(seed, prometheus)
     await world.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
     started = asyncio.Event()
 
@@ -115,12 +116,39 @@ async def running(seed: int = 1, prometheus: Prometheus | None = None) -> AsyncI
 
 
 @pytest.fixture
-async def world() -> AsyncIterator[World]:
+async def world() -> AsyncIterator[CheckedCluster]:
     async with running() as one:
         yield one
 
 
 @pytest.fixture
-def simulation() -> Callable[..., AbstractAsyncContextManager[World]]:
+def simulation() -> Callable[..., AbstractAsyncContextManager[CheckedCluster]]:
     """Makes a cluster from a seed."""
     return running
+
+
+def deployment(name: str = "web", replicas: int = 4, image: str = "web:1", **spec: Any) -> dict[str, Any]:
+    labels = {"app": name}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": name},
+        "spec": {
+            "replicas": replicas,
+            "selector": {"matchLabels": labels},
+            "template": {
+                "metadata": {"labels": labels},
+                "spec": {
+                    "containers": [
+                        {
+                            "name": "c",
+                            "image": image,
+                            "ports": [{"name": "http", "containerPort": 8080}],
+                            "resources": {"requests": {"cpu": "100m"}},
+                        }
+                    ]
+                },
+            },
+            **spec,
+        },
+    }

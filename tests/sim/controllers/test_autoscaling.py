@@ -13,8 +13,7 @@ from steersman import ApiError
 from steersman.types import Deployment, Event
 from steersman.v1 import node_pb2
 from steersman_common import surges
-
-from .test_cluster import deployment
+from tests.sim.controllers.conftest import deployment
 
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}
 RATE = {"type": "Pods", "pods": {"metric": {"name": "rate"}, "target": {"type": "AverageValue", "averageValue": "10"}}}

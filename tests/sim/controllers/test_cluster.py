@@ -10,33 +10,7 @@ from control.views.kinds import Pod
 from steersman import ApiError
 from steersman.types import Deployment, EndpointSlice, Event, Namespace, Node, ReplicaSet
 from steersman.v1 import objects_pb2 as pb
-
-
-def deployment(name: str = "web", replicas: int = 4, image: str = "web:1", **spec: Any) -> dict[str, Any]:
-    labels = {"app": name}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": name},
-        "spec": {
-            "replicas": replicas,
-            "selector": {"matchLabels": labels},
-            "template": {
-                "metadata": {"labels": labels},
-                "spec": {
-                    "containers": [
-                        {
-                            "name": "c",
-                            "image": image,
-                            "ports": [{"name": "http", "containerPort": 8080}],
-                            "resources": {"requests": {"cpu": "100m"}},
-                        }
-                    ]
-                },
-            },
-            **spec,
-        },
-    }
+from tests.sim.controllers.conftest import deployment
 
 
 def service(name: str = "web") -> dict[str, Any]:

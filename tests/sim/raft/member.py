@@ -23,7 +23,7 @@ from steersman.clock import SeededEntropy
 from tests.sim.raft.bugs import CORES, Bug, ForgetfulWal
 
 if TYPE_CHECKING:
-    from tests.sim.raft.simulator import World
+    from tests.sim.raft.simulator import RaftSimulation
 
 TICK_MS = 50.0
 SEGMENT_BYTES = 4096  # small, so that segments are begun and removed all the time
@@ -34,7 +34,7 @@ TRAILING_ENTRIES = 10
 class Member:
     """One member: a disk that outlives crashes, and a process that does not."""
 
-    def __init__(self, world: World, name: str, first: Membership) -> None:
+    def __init__(self, world: RaftSimulation, name: str, first: Membership) -> None:
         self.world = world
         self.name = name
         self.first = first

@@ -42,7 +42,7 @@ class ViolationError(AssertionError):
     """A promise was broken."""
 
 
-class World:
+class RaftSimulation:
     """Everything there is, until `run` returns or a promise is broken."""
 
     def __init__(
@@ -398,8 +398,8 @@ class World:
             self.lines.append(f"{self.now_ms:9.1f} {line}")
 
 
-def run(seed: int, bug: Bug = Bug.NONE, **severity: float) -> World:
+def run(seed: int, bug: Bug = Bug.NONE, **severity: float) -> RaftSimulation:
     """Run one seed. Raises ViolationError, or whatever broke."""
-    world = World(seed, bug=bug, **severity)
+    world = RaftSimulation(seed, bug=bug, **severity)
     world.run()
     return world

@@ -10,7 +10,7 @@ import pytest
 
 from control.raft.log import LostEntriesError
 from tests.sim.raft.bugs import Bug
-from tests.sim.raft.simulator import ViolationError, World, run
+from tests.sim.raft.simulator import RaftSimulation, ViolationError, run
 
 SEEDS = 60  # a sample: scripts/sim runs as many as one likes
 BLOCK = 30
@@ -31,7 +31,7 @@ def test_no_promise_is_broken(first: int) -> None:
 
 def test_same_seed_same_world() -> None:
     def trace() -> list[str] | None:
-        world = World(7, keep_trace=True)
+        world = RaftSimulation(7, keep_trace=True)
         world.run()
         return world.lines
 

@@ -10,7 +10,7 @@ import pytest
 from steersman import ApiError
 from steersman.controller import Context, controller
 from steersman.models import ConfigMap, Deployment, Job, Namespace, PersistentVolumeClaim, Pod, Secret, Service
-from tests.sim.sdk.widgets import Widget, World, config_map, namespace, simulated, widget
+from tests.sim.sdk.widgets import Widget, WidgetCluster, config_map, namespace, simulated, widget
 
 
 @controller("keys", Widget, owns=[ConfigMap])
@@ -23,7 +23,7 @@ def keys(obj: Widget, context: Context) -> None:
 
 
 @simulated
-async def test_apply_reverts_drift_removes_old_fields_and_keeps_those_of_others(world: World) -> None:
+async def test_apply_reverts_drift_removes_old_fields_and_keeps_those_of_others(world: WidgetCluster) -> None:
     await world.run(keys)
     await world.client.create(widget(size=2))
     await world.pause(1)
@@ -39,7 +39,7 @@ async def test_apply_reverts_drift_removes_old_fields_and_keeps_those_of_others(
 
 
 @simulated
-async def test_an_object_that_takes_the_name_just_before_a_write_is_left_alone(world: World) -> None:
+async def test_an_object_that_takes_the_name_just_before_a_write_is_left_alone(world: WidgetCluster) -> None:
     replica = await world.run(keys)
     replica.lag_s = 0.1
 
@@ -71,7 +71,7 @@ async def test_an_object_that_takes_the_name_just_before_a_write_is_left_alone(w
 
 
 @simulated
-async def test_two_controllers_of_one_kind_do_not_own_each_others_objects(world: World) -> None:
+async def test_two_controllers_of_one_kind_do_not_own_each_others_objects(world: WidgetCluster) -> None:
     @controller("pruner", Widget, owns=[ConfigMap])
     def pruner(obj: Widget, context: Context) -> None:
         assert not context.owned(ConfigMap)
@@ -84,7 +84,7 @@ async def test_two_controllers_of_one_kind_do_not_own_each_others_objects(world:
 
 
 @simulated
-async def test_defaults_admission_and_immutable_fields_cause_no_rewrites(world: World) -> None:
+async def test_defaults_admission_and_immutable_fields_cause_no_rewrites(world: WidgetCluster) -> None:
     @controller("kinds", Widget, owns=[Deployment, Job, Pod, Service, Secret, PersistentVolumeClaim], resync=5)
     def kinds(obj: Widget, context: Context) -> None:
         pod = {"containers": [{"name": "c", "image": "a", "resources": {"limits": {"cpu": "0.1"}}}]}
@@ -122,7 +122,7 @@ async def test_defaults_admission_and_immutable_fields_cause_no_rewrites(world: 
 
 
 @simulated
-async def test_each_call_sees_the_previous_calls_writes_although_the_watch_lags(world: World) -> None:
+async def test_each_call_sees_the_previous_calls_writes_although_the_watch_lags(world: WidgetCluster) -> None:
     """https://github.com/kubernetes-sigs/controller-runtime/issues/1464"""
     seen = []
 
@@ -140,7 +140,7 @@ async def test_each_call_sees_the_previous_calls_writes_although_the_watch_lags(
 
 
 @simulated
-async def test_a_status_write_does_not_trigger_a_call_but_the_resync_does(world: World) -> None:
+async def test_a_status_write_does_not_trigger_a_call_but_the_resync_does(world: WidgetCluster) -> None:
     """https://github.com/kubernetes-sigs/controller-runtime/issues/2831"""
 
     @controller("counter", Widget, resync=10)
@@ -154,7 +154,7 @@ async def test_a_status_write_does_not_trigger_a_call_but_the_resync_does(world:
 
 
 @simulated
-async def test_a_controller_that_never_converges_is_reported_and_slowed_down(world: World) -> None:
+async def test_a_controller_that_never_converges_is_reported_and_slowed_down(world: WidgetCluster) -> None:
     calls = itertools.count()
 
     @controller("restless", Widget, owns=[ConfigMap])
@@ -169,7 +169,7 @@ async def test_a_controller_that_never_converges_is_reported_and_slowed_down(wor
 
 
 @simulated
-async def test_every_kind_of_failure_becomes_an_event_and_is_retried_with_back_off(world: World) -> None:
+async def test_every_kind_of_failure_becomes_an_event_and_is_retried_with_back_off(world: WidgetCluster) -> None:
     async def cancelled(_: Context) -> None:
         raise asyncio.CancelledError
 
@@ -204,7 +204,7 @@ async def test_every_kind_of_failure_becomes_an_event_and_is_retried_with_back_o
 
 
 @simulated
-async def test_the_servers_warnings_become_events(world: World) -> None:
+async def test_the_servers_warnings_become_events(world: WidgetCluster) -> None:
     @controller("pods", Widget, owns=[Pod])
     def pods(obj: Widget, context: Context) -> None:
         context.apply(Pod.from_dict({"metadata": {"name": "x"}, "spec": {"containers": [{"name": "c", "image": "a"}]}}))
@@ -218,7 +218,7 @@ async def test_the_servers_warnings_become_events(world: World) -> None:
 
 
 @simulated
-async def test_a_slow_call_delays_no_other_object_and_overwrites_no_concurrent_change(world: World) -> None:
+async def test_a_slow_call_delays_no_other_object_and_overwrites_no_concurrent_change(world: WidgetCluster) -> None:
     calls = []
 
     @controller("slow", Widget)
@@ -244,7 +244,7 @@ async def test_a_slow_call_delays_no_other_object_and_overwrites_no_concurrent_c
 
 
 @simulated
-async def test_a_change_to_an_object_that_was_read_triggers_a_call(world: World) -> None:
+async def test_a_change_to_an_object_that_was_read_triggers_a_call(world: WidgetCluster) -> None:
     @controller("copies", Namespace, owns=[ConfigMap], reads=[Widget], labels="copy")
     def copies(obj: Namespace, context: Context) -> None:
         source = context.get(Widget, "w", "default")
@@ -270,7 +270,7 @@ def with_finalizer(finalize: Any, **options: Any) -> Any:
 
 
 @simulated
-async def test_an_object_stays_until_its_finalizer_succeeds_even_without_its_labels(world: World) -> None:
+async def test_an_object_stays_until_its_finalizer_succeeds_even_without_its_labels(world: WidgetCluster) -> None:
     """https://github.com/nolar/kopf/issues/640"""
     steps = [lambda _: 1 / 0, lambda context: context.requeue_after(5), lambda _: None]
     await world.run(with_finalizer(lambda _, context: steps.pop(0)(context), labels="a"))
@@ -286,7 +286,7 @@ async def test_an_object_stays_until_its_finalizer_succeeds_even_without_its_lab
 
 
 @simulated
-async def test_other_finalizers_may_change_while_ours_runs(world: World) -> None:
+async def test_other_finalizers_may_change_while_ours_runs(world: WidgetCluster) -> None:
     """https://github.com/nolar/kopf/pull/1236"""
 
     async def finalize(obj: Widget, context: Context) -> None:
@@ -302,7 +302,7 @@ async def test_other_finalizers_may_change_while_ours_runs(world: World) -> None
 
 
 @simulated
-async def test_a_deleted_namespace_stops_its_own_controller_but_not_a_cluster_wide_one(world: World) -> None:
+async def test_a_deleted_namespace_stops_its_own_controller_but_not_a_cluster_wide_one(world: WidgetCluster) -> None:
     """https://github.com/nolar/kopf/issues/1088"""
     await world.apply(namespace("team"))
     replica = await world.run(with_finalizer(lambda *_: asyncio.sleep(30), namespace="team"))
@@ -317,7 +317,7 @@ async def test_a_deleted_namespace_stops_its_own_controller_but_not_a_cluster_wi
 
 
 @simulated
-async def test_a_function_may_delete_its_own_object(world: World) -> None:
+async def test_a_function_may_delete_its_own_object(world: WidgetCluster) -> None:
     """https://github.com/nolar/kopf/issues/560"""
 
     @controller("reaper", Widget, owns=[ConfigMap])
@@ -333,7 +333,7 @@ async def test_a_function_may_delete_its_own_object(world: World) -> None:
 
 
 @simulated
-async def test_the_finalizer_of_an_earlier_version_is_removed_with_a_warning(world: World) -> None:
+async def test_the_finalizer_of_an_earlier_version_is_removed_with_a_warning(world: WidgetCluster) -> None:
     await world.client.create(widget(finalizers=["controller.steersman.io/keys"]))
     await world.client.delete(Widget, "w")
     await world.run(keys)
@@ -343,7 +343,7 @@ async def test_the_finalizer_of_an_earlier_version_is_removed_with_a_warning(wor
 
 
 @simulated
-async def test_a_recreated_definition_does_not_leave_the_controller_deaf(world: World) -> None:
+async def test_a_recreated_definition_does_not_leave_the_controller_deaf(world: WidgetCluster) -> None:
     replica = await world.run(keys)
     await world.pause(1)
     await world.client.delete("customresourcedefinitions", "widgets.example.com", "")
@@ -357,7 +357,7 @@ async def test_a_recreated_definition_does_not_leave_the_controller_deaf(world: 
 
 
 @simulated
-async def test_a_missing_definition_stops_the_controller(world: World) -> None:
+async def test_a_missing_definition_stops_the_controller(world: WidgetCluster) -> None:
     await world.client.delete("customresourcedefinitions", "widgets.example.com", "")
     await world.pause(3)
     with pytest.raises(ApiError, match="apply its CustomResourceDefinition"):

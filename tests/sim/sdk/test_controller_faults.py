@@ -12,7 +12,7 @@ from steersman import ApiError
 from steersman.controller import Context, controller, manifests
 from steersman.controller._election import LeadershipLostError
 from steersman.models import ConfigMap
-from tests.sim.sdk.widgets import Replica, Widget, World, config_map, simulated, widget
+from tests.sim.sdk.widgets import Replica, Widget, WidgetCluster, config_map, simulated, widget
 
 
 class Application:
@@ -39,7 +39,7 @@ class Application:
 @pytest.mark.parametrize("kill", [True, False], ids=["killed", "error"])
 @pytest.mark.parametrize("sent", [True, False], ids=["after", "before"])
 def test_a_controller_that_fails_at_any_write_converges(kill: bool, sent: bool) -> None:
-    async def fail_at(world: World, point: int) -> bool:
+    async def fail_at(world: WidgetCluster, point: int) -> bool:
         app, writes = Application(), itertools.count()
         replica = await world.run(app.controller)
 
@@ -77,7 +77,7 @@ def test_a_controller_that_fails_at_any_write_converges(kill: bool, sent: bool) 
         return next(writes) > point
 
     @simulated
-    async def fail_at_each_write(world: World) -> None:
+    async def fail_at_each_write(world: WidgetCluster) -> None:
         point = 0
         while await fail_at(world, point):
             point += 1
@@ -87,7 +87,7 @@ def test_a_controller_that_fails_at_any_write_converges(kill: bool, sent: bool) 
 
 
 @simulated
-async def test_two_replicas_never_act_at_the_same_time(world: World) -> None:
+async def test_two_replicas_never_act_at_the_same_time(world: WidgetCluster) -> None:
     rng, identity = random.Random(1), ContextVar[int]("replica")
     actors: list[int] = []
     replicas: list[Replica] = []
@@ -139,7 +139,7 @@ async def test_two_replicas_never_act_at_the_same_time(world: World) -> None:
 
 
 @simulated
-async def test_a_leader_that_was_frozen_writes_nothing(world: World) -> None:
+async def test_a_leader_that_was_frozen_writes_nothing(world: WidgetCluster) -> None:
     @controller("frozen", Widget)
     async def frozen(obj: Widget, context: Context) -> None:
         world.clock.advance(11)
@@ -152,7 +152,7 @@ async def test_a_leader_that_was_frozen_writes_nothing(world: World) -> None:
 
 
 @simulated
-async def test_shutdown_finishes_running_calls_and_keeps_the_lease_if_one_hangs(world: World) -> None:
+async def test_shutdown_finishes_running_calls_and_keeps_the_lease_if_one_hangs(world: WidgetCluster) -> None:
     @controller("slow", Widget)
     async def slow(obj: Widget, context: Context) -> None:
         await asyncio.sleep(obj.spec.size)
@@ -176,7 +176,7 @@ def test_each_generated_permission_is_needed_and_its_absence_is_reported() -> No
     documents = manifests(app.controller, image="", namespace="default")[:-1]
 
     @simulated
-    async def expect_forbidden(world: World) -> None:
+    async def expect_forbidden(world: WidgetCluster) -> None:
         await world.apply(*documents)
         replica = Replica(world, app.controller)
         await world.client.create(widget(size=2))

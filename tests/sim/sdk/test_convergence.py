@@ -20,7 +20,7 @@ from steersman import ApiError
 from steersman._mergepatch import create_merge_patch
 from steersman.controller import Context, controller
 from steersman.models import ConfigMap, Deployment, Model, NetworkPolicy, Resource, Service, field
-from tests.sim.sdk.widgets import Replica, World, config_map, simulated
+from tests.sim.sdk.widgets import Replica, WidgetCluster, config_map, simulated
 
 SEEDS = int(os.environ.get("STEERSMAN_CONVERGENCE_SEEDS", "4"))
 STEPS = 15
@@ -125,14 +125,14 @@ METRICS = {"name": "metrics", "port": 9090}
 
 
 class Scenario:
-    def __init__(self, world: World, replica: Replica) -> None:
+    def __init__(self, world: WidgetCluster, replica: Replica) -> None:
         self.world, self.replica, self.client = world, replica, world.client.acting_as("somebody")
         self.port, self.rotations = 80, 0
         self.shared: set[Any] = set()  # the kinds whose objects have fields of others
         self.history: list[Any] = []
 
     @classmethod
-    async def start(cls, world: World) -> "Scenario":
+    async def start(cls, world: WidgetCluster) -> "Scenario":
         await world.apply(Site.crd())
         await world.pause(1)
         scenario = cls(world, await world.run(sites))
@@ -214,7 +214,7 @@ def comparable(obj: Any) -> Any:
 
 
 @simulated
-async def test_every_single_edit_is_reverted(world: World) -> None:
+async def test_every_single_edit_is_reverted(world: WidgetCluster) -> None:
     scenario = await Scenario.start(world)
     await scenario.share()
     for kind, operation in EDITS:
@@ -229,7 +229,7 @@ def test_a_sequence_of_faults_converges(seed: int) -> None:
     rng = random.Random(seed)
 
     @simulated
-    async def run(world: World) -> None:
+    async def run(world: WidgetCluster) -> None:
         scenario = await Scenario.start(world)
         for step in range(STEPS):
             if rng.random() < 0.3:

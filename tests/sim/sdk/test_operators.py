@@ -11,7 +11,7 @@ from steersman import ApiError
 from steersman.controller import Context, controller, manifests
 from steersman.models import ConfigMap, Deployment, Pod, Resource, Secret
 from steersman.testing import simulated_cluster
-from tests.sim.sdk.widgets import Widget, World, config_map, simulated, widget
+from tests.sim.sdk.widgets import Widget, WidgetCluster, config_map, simulated, widget
 
 
 def sized() -> Any:
@@ -28,13 +28,13 @@ def sized() -> Any:
     return reconcile
 
 
-async def conditions(world: World) -> dict[str, Any]:
+async def conditions(world: WidgetCluster) -> dict[str, Any]:
     await world.pause(2)
     status = (await world.client.get(Widget, "w")).status.to_dict()
     return {entry["type"]: entry for entry in status.get("conditions", ())}
 
 
-async def start(world: World, definition: Any, size: int = 1) -> None:
+async def start(world: WidgetCluster, definition: Any, size: int = 1) -> None:
     await world.run(definition)
     await world.client.create(widget(size=size))
     await world.pause(1)
@@ -47,7 +47,7 @@ def deployment() -> Deployment:
 
 
 @simulated
-async def test_a_conditions_transition_time_changes_only_with_its_status(world: World) -> None:
+async def test_a_conditions_transition_time_changes_only_with_its_status(world: WidgetCluster) -> None:
     """https://github.com/sky-uk/kfp-operator/issues/625"""
     await start(world, sized())
     first = (await conditions(world))["Ready"]
@@ -58,7 +58,7 @@ async def test_a_conditions_transition_time_changes_only_with_its_status(world: 
 
 
 @simulated
-async def test_a_failure_withdraws_ready_until_a_call_succeeds(world: World) -> None:
+async def test_a_failure_withdraws_ready_until_a_call_succeeds(world: WidgetCluster) -> None:
     """https://github.com/zalando-incubator/kopf/issues/387"""
     await start(world, sized())
     await world.resize(0)
@@ -71,7 +71,7 @@ async def test_a_failure_withdraws_ready_until_a_call_succeeds(world: World) -> 
 
 
 @simulated
-async def test_errors_whose_text_varies_do_not_make_two_controllers_wake_each_other(world: World) -> None:
+async def test_errors_whose_text_varies_do_not_make_two_controllers_wake_each_other(world: WidgetCluster) -> None:
     calls = itertools.count()
 
     def fail(*_: Any) -> None:
@@ -86,7 +86,7 @@ async def test_errors_whose_text_varies_do_not_make_two_controllers_wake_each_ot
 
 
 @simulated
-async def test_a_new_spec_that_breaks_a_sidecar_is_reported_and_does_not_remove_it(world: World) -> None:
+async def test_a_new_spec_that_breaks_a_sidecar_is_reported_and_does_not_remove_it(world: WidgetCluster) -> None:
     @controller("web", Widget, owns=[Deployment])
     def web(obj: Widget, context: Context) -> None:
         desired = deployment()
@@ -106,7 +106,9 @@ async def test_a_new_spec_that_breaks_a_sidecar_is_reported_and_does_not_remove_
 
 
 @simulated
-async def test_a_failure_neither_changes_nor_fights_over_the_conditions_of_another_controller(world: World) -> None:
+async def test_a_failure_neither_changes_nor_fights_over_the_conditions_of_another_controller(
+    world: WidgetCluster,
+) -> None:
     calls = itertools.count()
 
     @controller("other", Widget)
@@ -128,7 +130,7 @@ def test_the_error_is_reported_whatever_the_error_handler_does(note: Any, saved:
     """https://github.com/operator-framework/java-operator-sdk/issues/2751"""
 
     @simulated
-    async def run(world: World) -> None:
+    async def run(world: WidgetCluster) -> None:
         definition = sized()
         definition.on_error(lambda obj, _, error: setattr(obj.status, "note", note(error)))
         await start(world, definition, 0)
@@ -140,7 +142,7 @@ def test_the_error_is_reported_whatever_the_error_handler_does(note: Any, saved:
 
 
 @simulated
-async def test_the_error_handler_works_with_a_definition_without_conditions(world: World) -> None:
+async def test_the_error_handler_works_with_a_definition_without_conditions(world: WidgetCluster) -> None:
     crd, definition = Widget.crd(), sized()
     del crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"]["conditions"]
     await world.apply(crd)
@@ -152,7 +154,7 @@ async def test_the_error_handler_works_with_a_definition_without_conditions(worl
 
 
 @simulated
-async def test_an_owned_object_that_stays_terminating_is_reported(world: World) -> None:
+async def test_an_owned_object_that_stays_terminating_is_reported(world: WidgetCluster) -> None:
     await start(world, sized())
     await world.client.patch(ConfigMap, "c", {"metadata": {"finalizers": ["example.com/hold"]}})
     await world.client.delete(ConfigMap, "c")
@@ -164,7 +166,7 @@ async def test_an_owned_object_that_stays_terminating_is_reported(world: World) 
 
 
 @simulated
-async def test_patch_changes_another_object_once_and_does_not_own_it(world: World) -> None:
+async def test_patch_changes_another_object_once_and_does_not_own_it(world: WidgetCluster) -> None:
     calls = itertools.count()
 
     @controller("restarter", Widget, reads=[Deployment], permissions={Deployment: ["patch"]}, resync=1)
@@ -184,7 +186,7 @@ async def test_patch_changes_another_object_once_and_does_not_own_it(world: Worl
 
 
 @simulated
-async def test_an_owned_secret_is_written_once(world: World) -> None:
+async def test_an_owned_secret_is_written_once(world: WidgetCluster) -> None:
     """https://github.com/metacontroller/metacontroller/issues/472"""
     secret = Secret.from_dict({"metadata": {"name": "s"}, "stringData": {"a": "b"}})
     await start(world, controller("secrets", Widget, owns=[Secret], resync=1)(lambda _, context: context.apply(secret)))
@@ -205,7 +207,7 @@ databases = controller("databases", MongoDB, permissions={(Pod, "log"): ["get"]}
 
 
 @simulated
-async def test_a_role_with_the_wrong_plural_is_explained(world: World) -> None:
+async def test_a_role_with_the_wrong_plural_is_explained(world: WidgetCluster) -> None:
     reviews.register(world.context.virtuals, world.context.authorizer)
     await roles.ensure(world.client)
     await world.apply(Definition.crd())

@@ -44,7 +44,7 @@ def namespace(name: str) -> dict[str, Any]:
 class Replica(LocalTransport):
     """A controller's process. `intercept(method, send)` sees each request, and watch events arrive `lag_s` late."""
 
-    def __init__(self, world: "World", controller: Controller[Any]) -> None:
+    def __init__(self, world: "WidgetCluster", controller: Controller[Any]) -> None:
         super().__init__(world.handlers, identity.service_account("default", controller._settings.object_name))
         self.intercept: Callable[[str, Any], Any] = lambda _, send: send()
         self.lag_s = 0.0
@@ -61,7 +61,7 @@ class Replica(LocalTransport):
             yield response
 
 
-class World(SimulatedCluster):
+class WidgetCluster(SimulatedCluster):
     errors: list[Exception]
 
     async def run(self, controller: Controller[Any]) -> Replica:
@@ -83,11 +83,11 @@ class World(SimulatedCluster):
         return text
 
 
-def simulated(test: Callable[[World], Any]) -> Callable[[], None]:
+def simulated(test: Callable[[WidgetCluster], Any]) -> Callable[[], None]:
     """Run an async test on simulated time. It fails if a controller reports an error that the test does not take."""
 
     async def main(clock: ManualClock) -> None:
-        world = World(clock=clock)
+        world = WidgetCluster(clock=clock)
         world.errors = []
         await world.apply(namespace("default"), namespace("kube-system"), Widget.crd())
         await world.start()

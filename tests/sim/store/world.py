@@ -34,7 +34,7 @@ from control.store import embedded
 from control.store.mvcc import Mvcc
 from steersman.transport import GrpcTransport
 from tests.sim.linearizability import Call, History
-from tests.sim.raft.simulator import World
+from tests.sim.raft.simulator import RaftSimulation
 from tests.sim.store.bugs import CuttingWatcher, DeafHub, StoreBug
 from tests.sim.store.clients import Watching, Writer
 from tests.sim.store.loop import SimLoop
@@ -45,7 +45,7 @@ PREFIX = "/core/configmaps/default/"
 Change = tuple[str, bytes | None]  # key, value (None: removed)
 
 
-class StoreWorld(World):
+class StoreWorld(RaftSimulation):
     """A world of whole members. The clients' calls are in `history`, the truth in `changes`."""
 
     members: dict[str, StoreMember]  # type: ignore[assignment]

@@ -10,7 +10,7 @@ from control.api import simulations
 from control.controllers.cleanup import garbagecollector
 from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
-from tests.sim.undo.world import CLAIM, POD, World, definition, job, manifest, named, simulated, workload
+from tests.sim.undo.world import CLAIM, POD, UndoCluster, definition, job, manifest, named, simulated, workload
 
 RBAC = "rbac.authorization.k8s.io/v1"
 
@@ -19,7 +19,7 @@ def lost(result: Undoing) -> set[str]:
     return {loss.object.name for loss in result.losses}
 
 
-async def refused(world: World, change: int, user: str = "alice", **options: object) -> Undoing:
+async def refused(world: UndoCluster, change: int, user: str = "alice", **options: object) -> Undoing:
     before = world.objects()
     result = await world.undo(change, user, **options)
     assert world.objects() == before
@@ -28,7 +28,7 @@ async def refused(world: World, change: int, user: str = "alice", **options: obj
     return result
 
 
-async def allow_tenant(world: World, resource: str, verbs: str = "'*'") -> None:
+async def allow_tenant(world: UndoCluster, resource: str, verbs: str = "'*'") -> None:
     rules = f"rules: [{{apiGroups: [''], resources: [{resource}], verbs: [{verbs}]}}]"
     binding = f"{{roleRef: {{kind: Role, name: {resource}}}, subjects: [{{kind: User, name: tenant}}]}}"
     await world.apply(manifest(f"{RBAC}/Role", resource, rules), manifest(f"{RBAC}/RoleBinding", resource, binding))
@@ -36,7 +36,9 @@ async def allow_tenant(world: World, resource: str, verbs: str = "'*'") -> None:
 
 @pytest.mark.parametrize("finalizers", [[], ["example.com/operator"]])
 @simulated
-async def test_a_definition_is_not_deleted_with_later_objects_and_their_claims(world: World, finalizers: list) -> None:
+async def test_a_definition_is_not_deleted_with_later_objects_and_their_claims(
+    world: UndoCluster, finalizers: list
+) -> None:
     change = await world.apply(definition())
     await world.apply(manifest("example.com/v1/Db", "prod", metadata={"finalizers": finalizers}), user="bob")
     await world.apply(manifest("PersistentVolumeClaim", "rows", owner=await world.get("dbs", "prod"), spec=CLAIM))
@@ -44,7 +46,7 @@ async def test_a_definition_is_not_deleted_with_later_objects_and_their_claims(w
 
 
 @simulated
-async def test_a_confirmation_covers_only_the_losses_that_were_shown(world: World) -> None:
+async def test_a_confirmation_covers_only_the_losses_that_were_shown(world: UndoCluster) -> None:
     change = await world.apply(manifest("Namespace", "shop"))
     await world.apply(manifest("coordination.k8s.io/v1/Lease", "shop/first"), user="bob")
     shown = await refused(world, change)
@@ -56,7 +58,7 @@ async def test_a_confirmation_covers_only_the_losses_that_were_shown(world: Worl
 
 
 @simulated
-async def test_pods_on_an_unreachable_node_do_not_hide_the_rest_of_a_namespace(world: World) -> None:
+async def test_pods_on_an_unreachable_node_do_not_hide_the_rest_of_a_namespace(world: UndoCluster) -> None:
     change = await world.apply(manifest("Namespace", "shop"), manifest("Pod", "shop/web", spec=POD))
     await world.apply(manifest("Secret", "shop/key"), user="bob")
     world.cluster.nodes.alive.clear()
@@ -66,7 +68,7 @@ async def test_pods_on_an_unreachable_node_do_not_hide_the_rest_of_a_namespace(w
 
 
 @simulated
-async def test_an_object_that_is_created_during_the_simulation_is_a_loss(world: World) -> None:
+async def test_an_object_that_is_created_during_the_simulation_is_a_loss(world: UndoCluster) -> None:
     change = await world.apply(manifest("Namespace", "shop"))
     forecast = world.cluster.handlers.simulations.forecast_undo
 
@@ -81,7 +83,7 @@ async def test_an_object_that_is_created_during_the_simulation_is_a_loss(world: 
 
 
 @simulated
-async def test_only_the_claim_of_an_apply_needs_confirmation(world: World) -> None:
+async def test_only_the_claim_of_an_apply_needs_confirmation(world: UndoCluster) -> None:
     before = world.contents()
     service = manifest("Service", "shop/web", "spec: {selector: {app: web}, ports: [{port: 80}]}")
     application = manifest("Namespace", "shop"), workload("Deployment", "shop/web"), service, job("migrate")
@@ -92,13 +94,13 @@ async def test_only_the_claim_of_an_apply_needs_confirmation(world: World) -> No
 
 
 @simulated
-async def test_an_adopted_pod_is_a_loss(world: World) -> None:
+async def test_an_adopted_pod_is_a_loss(world: UndoCluster) -> None:
     await world.apply(manifest("Pod", "older", "metadata: {labels: {app: web}}", spec=POD), user="bob")
     assert lost(await refused(world, await world.apply(workload("ReplicaSet", "web")))) == {"older"}
 
 
 @simulated
-async def test_objects_that_the_caller_cannot_read_are_protected_but_not_named(world: World) -> None:
+async def test_objects_that_the_caller_cannot_read_are_protected_but_not_named(world: UndoCluster) -> None:
     await allow_tenant(world, "configmaps")
     change = await world.apply(manifest("ConfigMap", "settings"), user="tenant")
     await world.apply(manifest("Secret", "classified", owner=await world.get("configmaps", "settings")), user="bob")
@@ -110,7 +112,7 @@ async def test_objects_that_the_caller_cannot_read_are_protected_but_not_named(w
 
 
 @simulated
-async def test_a_write_that_would_fail_stops_everything_unless_a_partial_undo_is_requested(world: World) -> None:
+async def test_a_write_that_would_fail_stops_everything_unless_a_partial_undo_is_requested(world: UndoCluster) -> None:
     await world.apply(manifest("ConfigMap", "a", "data: {v: old}"), manifest("ConfigMap", "b"))
     change = await world.apply(manifest("ConfigMap", "a", "data: {v: new}"), manifest("ConfigMap", "b", immutable=True))
     for dry_run in (True, False):
@@ -120,7 +122,7 @@ async def test_a_write_that_would_fail_stops_everything_unless_a_partial_undo_is
 
 
 @simulated
-async def test_a_missing_permission_stops_everything(world: World) -> None:
+async def test_a_missing_permission_stops_everything(world: UndoCluster) -> None:
     await allow_tenant(world, "configmaps")
     await allow_tenant(world, "secrets", "get")
     change = await world.apply(manifest("Secret", "a"), manifest("ConfigMap", "b"))
@@ -128,7 +130,7 @@ async def test_a_missing_permission_stops_everything(world: World) -> None:
 
 
 @simulated
-async def test_without_a_forecast_only_deletions_need_confirmation(world: World) -> None:
+async def test_without_a_forecast_only_deletions_need_confirmation(world: UndoCluster) -> None:
     change = await world.apply(manifest("ConfigMap", "a"))
     world.cluster.handlers.simulations.forecast_undo = AsyncMock(return_value=simulations.UndoForecast(failure="busy"))
     assert (await world.undo(await world.patch("configmaps", "a", {"data": {"v": "new"}}))).done
@@ -137,7 +139,7 @@ async def test_without_a_forecast_only_deletions_need_confirmation(world: World)
 
 
 @simulated
-async def test_an_object_that_is_still_terminating_is_a_conflict(world: World) -> None:
+async def test_an_object_that_is_still_terminating_is_a_conflict(world: UndoCluster) -> None:
     await world.apply(workload("Deployment", "web"))
     world.cluster.nodes.alive.clear()
     change = await world.delete("deployments", "web", propagation="Foreground")
@@ -145,7 +147,7 @@ async def test_an_object_that_is_still_terminating_is_a_conflict(world: World) -
 
 
 @simulated
-async def test_another_object_of_the_same_name_is_left_alone(world: World) -> None:
+async def test_another_object_of_the_same_name_is_left_alone(world: UndoCluster) -> None:
     changes = [await world.apply(manifest("ConfigMap", "a", data={"v": value})) for value in ("old", "new")]
     changes.append(await world.delete("configmaps", "a"))
     await world.apply(manifest("ConfigMap", "a", "data: {v: new}"), user="bob")
@@ -154,7 +156,7 @@ async def test_another_object_of_the_same_name_is_left_alone(world: World) -> No
 
 
 @simulated
-async def test_the_last_change_of_a_collected_object_is_the_deletion_of_its_owner(world: World) -> None:
+async def test_the_last_change_of_a_collected_object_is_the_deletion_of_its_owner(world: UndoCluster) -> None:
     await world.apply(manifest("ConfigMap", "owner"))
     await world.apply(manifest("Secret", "a", owner=await world.get("configmaps", "owner")), manifest("Secret", "b"))
     before = world.contents()
@@ -164,14 +166,14 @@ async def test_the_last_change_of_a_collected_object_is_the_deletion_of_its_owne
 
 
 @simulated
-async def test_an_edit_of_one_of_our_annotations_is_the_last_change(world: World) -> None:
+async def test_an_edit_of_one_of_our_annotations_is_the_last_change(world: UndoCluster) -> None:
     await world.apply(workload("Deployment", "web"))
     change = await world.patch("deployments", "web", {"metadata": {"annotations": {"steersman.io/rollback": "true"}}})
     assert (await world.undo(named("deployments", "default/web"))).revision == change
 
 
 @simulated
-async def test_a_deletion_that_cites_an_unrelated_change_does_not_select_that_change(world: World) -> None:
+async def test_a_deletion_that_cites_an_unrelated_change_does_not_select_that_change(world: UndoCluster) -> None:
     await world.apply(manifest("Secret", "a"))
     unrelated = await world.apply(manifest("ConfigMap", "b"), user="bob")
     collector = AsyncClient(world.cluster.client.transport, actor=garbagecollector.NAME)

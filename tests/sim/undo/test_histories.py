@@ -17,7 +17,7 @@ import pytest
 
 from control.registry import REGISTRY
 from steersman import ApiError
-from tests.sim.undo.world import Document, World, definition, manifest, simulate, simulated, workload
+from tests.sim.undo.world import Document, UndoCluster, definition, manifest, simulate, simulated, workload
 from tests.support.kinds import EXAMPLES, example_of
 
 USERS = ("alice", "bob", "carol")
@@ -32,7 +32,7 @@ example = functools.cache(example_of)
 
 class Command(NamedTuple):
     text: str
-    run: Callable[[World], Awaitable[int]]
+    run: Callable[[UndoCluster], Awaitable[int]]
 
 
 def instance(version: str, plural: str, namespace: str, number: int) -> Document:
@@ -56,7 +56,7 @@ def address(document: Document) -> tuple[str, str]:
     return f"{document['apiVersion']}/{document['kind']}", f"{metadata.get('namespace', '')}/{metadata['name']}"
 
 
-def random_command(dice: random.Random, world: World, number: int) -> Command:
+def random_command(dice: random.Random, world: UndoCluster, number: int) -> Command:
     """A command that makes sense in the present state. Names and values are unique."""
     user = dice.choice(USERS)
     objects = [o for o in world.objects().values() if "history" in o["metadata"].get("labels", {})]
@@ -91,7 +91,7 @@ def random_creation(dice: random.Random, user: str, objects: list[Document], num
     for document in documents:
         document["metadata"]["labels"] = {"history": document["kind"]}
 
-    async def run(world: World) -> int:
+    async def run(world: UndoCluster) -> int:
         references = []
         with suppress(ApiError):
             references = (
@@ -120,7 +120,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
     dice = random.Random(seed)
     history = [Command("setup", lambda world: world.apply(manifest("Namespace", "apart")))]
 
-    async def undo_one(world: World) -> dict[str, Document] | None:
+    async def undo_one(world: UndoCluster) -> dict[str, Document] | None:
         await history[0].run(world)
         changes = []
         for number in range(10, 130, 10):
@@ -148,7 +148,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
             return world.contents() if result.done else None
         raise AssertionError("every undo was refused")
 
-    async def replay(world: World) -> dict[str, Document]:
+    async def replay(world: UndoCluster) -> dict[str, Document]:
         for command in history:
             with suppress(ApiError):
                 await command.run(world)
@@ -160,7 +160,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
 
 
 @simulated
-async def test_every_kind_is_deleted_and_recreated(world: World) -> None:
+async def test_every_kind_is_deleted_and_recreated(world: UndoCluster) -> None:
     empty = world.contents()
     kinds = [kind for kind in KINDS if kind[1] != "certificatesigningrequests"]
     documents = [instance(*kind, "shop", number) for number, kind in enumerate(kinds, 10)]

@@ -17,7 +17,7 @@ from steersman_common.localvolumes import PROVISIONER
 from tests.sim.undo.world import (
     CLAIM,
     POD,
-    World,
+    UndoCluster,
     caller,
     definition,
     job,
@@ -31,14 +31,14 @@ from tests.sim.undo.world import (
 CLAIMS = "persistentvolumeclaims"
 
 
-async def add_storage(world: World, trash_period: str = "72h", policy: str = "Delete") -> None:
+async def add_storage(world: UndoCluster, trash_period: str = "72h", policy: str = "Delete") -> None:
     annotations = {"steersman.io/trash-period": trash_period, "storageclass.kubernetes.io/is-default-class": "true"}
     body = "{volumeBindingMode: WaitForFirstConsumer, allowVolumeExpansion: true}"
     settings = {"metadata": {"annotations": annotations}, "provisioner": PROVISIONER, "reclaimPolicy": policy}
     await world.apply(manifest("storage.k8s.io/v1/StorageClass", "local", body, **settings))
 
 
-async def add_database(world: World, name: str = "db") -> None:
+async def add_database(world: UndoCluster, name: str = "db") -> None:
     """A StatefulSet that deletes its claim with its pod."""
     policy = {"whenDeleted": "Delete", "whenScaled": "Delete"}
     claims = [{"metadata": {"name": "rows"}, "spec": CLAIM}]
@@ -47,14 +47,14 @@ async def add_database(world: World, name: str = "db") -> None:
     )
 
 
-async def finish_pods(world: World, namespace: str) -> None:
+async def finish_pods(world: UndoCluster, namespace: str) -> None:
     for pod in await world.client().list("pods", namespace):
         done = {"status": {"phase": "Succeeded"}}
         await world.cluster.client.patch("pods", pod["metadata"]["name"], done, namespace, subresource="status")
     await world.settle()
 
 
-async def add_shop(world: World) -> None:
+async def add_shop(world: UndoCluster) -> None:
     await add_storage(world)
     await world.apply(definition(), manifest("Namespace", "shop"))
     await world.apply(manifest("example.com/v1/Db", "shop/prod"), manager="helm")
@@ -74,7 +74,7 @@ async def add_shop(world: World) -> None:
 )
 @simulated
 async def test_a_deletion_is_undone_with_all_that_it_took(
-    world: World, resource: str, name: str, propagation: str
+    world: UndoCluster, resource: str, name: str, propagation: str
 ) -> None:
     await add_shop(world)
     before, volume = world.contents(), (await world.get(CLAIMS, "shop/rows-db-0"))["spec"]["volumeName"]
@@ -89,7 +89,7 @@ async def test_a_deletion_is_undone_with_all_that_it_took(
 
 
 @simulated
-async def test_a_finished_job_comes_back_finished(world: World) -> None:
+async def test_a_finished_job_comes_back_finished(world: UndoCluster) -> None:
     indexed = job("shop/migrate")
     indexed["spec"] |= {"completionMode": "Indexed", "completions": 1}
     await world.apply(manifest("Namespace", "shop"), indexed)
@@ -104,14 +104,14 @@ async def test_a_finished_job_comes_back_finished(world: World) -> None:
 
 @pytest.mark.parametrize("status", ["", "{}", '{"conditions": []}', '{"conditions": [], "startTime": "noon"}'])
 @simulated
-async def test_an_invalid_finished_status_is_refused(world: World, status: str) -> None:
+async def test_an_invalid_finished_status_is_refused(world: UndoCluster, status: str) -> None:
     metadata = {"name": "a", "annotations": {"steersman.io/finished-status": status}}
     with pytest.raises(ApiError, match="finished-status must"):
         await world.apply(job("a") | {"metadata": metadata})
 
 
 @simulated
-async def test_a_finished_pod_does_not_run_again_and_is_reported(world: World) -> None:
+async def test_a_finished_pod_does_not_run_again_and_is_reported(world: UndoCluster) -> None:
     await world.apply(manifest("Pod", "once", spec=POD | {"restartPolicy": "Never"}))
     await finish_pods(world, "default")
     result = await world.undo(await world.delete("pods", "once"))
@@ -125,7 +125,7 @@ async def test_a_finished_pod_does_not_run_again_and_is_reported(world: World) -
 )
 @simulated
 async def test_a_claim_gets_its_volume_back_or_the_undo_fails(
-    world: World, trash_period: str, policy: str, phase: str
+    world: UndoCluster, trash_period: str, policy: str, phase: str
 ) -> None:
     await add_storage(world, trash_period, policy)
     await add_database(world)
@@ -141,7 +141,7 @@ async def test_a_claim_gets_its_volume_back_or_the_undo_fails(
 
 
 @simulated
-async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: World) -> None:
+async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: UndoCluster) -> None:
     await add_storage(world)
     await add_database(world)
     larger = manifest("PersistentVolumeClaim", "rows-db-0", "spec: {resources: {requests: {storage: 2Gi}}}")
@@ -151,7 +151,7 @@ async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: Wor
 
 @pytest.mark.parametrize("manager", ["", "flux"], ids=["client-side", "server-side"])
 @simulated
-async def test_the_next_apply_works_as_if_the_change_had_not_happened(world: World, manager: str) -> None:
+async def test_the_next_apply_works_as_if_the_change_had_not_happened(world: UndoCluster, manager: str) -> None:
     def web(image: str, sidecar: str) -> dict:
         return workload(
             "Deployment", "web", {"containers": [{"name": name, "image": image} for name in ("a", sidecar)]}
@@ -164,19 +164,19 @@ async def test_the_next_apply_works_as_if_the_change_had_not_happened(world: Wor
     assert [container["name"] for container in containers] == ["a", "c"]
 
 
-async def deleted_namespace(world: World) -> pb.ChangeName:
+async def deleted_namespace(world: UndoCluster) -> pb.ChangeName:
     await add_shop(world)
     await world.delete("namespaces", "shop")
     return named("namespaces", "shop")
 
 
-async def second_apply(world: World) -> pb.ChangeName:
+async def second_apply(world: UndoCluster) -> pb.ChangeName:
     for value, names in (("old", "ab"), ("new", "abcd")):
         await world.apply(*(manifest("ConfigMap", name, data={"v": value}) for name in names), manager="flux")
     return named("configmaps", "default/a")
 
 
-async def interrupted_undo(world: World, prepare: object, fault: str = "", step: int = -1) -> tuple[dict, int]:
+async def interrupted_undo(world: UndoCluster, prepare: object, fault: str = "", step: int = -1) -> tuple[dict, int]:
     """Undo a change with a fault at one write, and repeat. Return the end state, and the number of writes."""
     name, handlers, steps = await prepare(world), world.cluster.handlers, itertools.count()
     changes = len(await world.client().changes(limit=100))
@@ -219,7 +219,7 @@ def test_a_repeat_finishes_an_interrupted_undo(prepare: object) -> None:
 
 
 @simulated
-async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: World) -> None:
+async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: UndoCluster) -> None:
     external = job("shop/migrate")
     external["spec"]["managedBy"] = "example.com/queue"
     await world.apply(manifest("Namespace", "shop"), external)
@@ -231,7 +231,7 @@ async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: Wor
 
 
 @simulated
-async def test_a_claim_that_was_smaller_than_its_volume_gets_its_data_back(world: World) -> None:
+async def test_a_claim_that_was_smaller_than_its_volume_gets_its_data_back(world: UndoCluster) -> None:
     await add_storage(world, "72h", "Delete")
     await add_database(world)
     volume = (await world.get(CLAIMS, "rows-db-0"))["spec"]["volumeName"]
@@ -242,6 +242,6 @@ async def test_a_claim_that_was_smaller_than_its_volume_gets_its_data_back(world
 
 
 @simulated
-async def test_an_undo_names_the_temporary_files_that_it_loses(world: World) -> None:
+async def test_an_undo_names_the_temporary_files_that_it_loses(world: UndoCluster) -> None:
     change = await world.apply(workload("Deployment", "web", POD | {"volumes": [{"name": "uploads", "emptyDir": {}}]}))
     assert "emptyDir uploads" in str(await world.undo(change, dry_run=True))

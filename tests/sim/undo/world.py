@@ -77,7 +77,7 @@ def named(resource: str, name: str) -> pb.ChangeName:
     return pb.ChangeName(type=pb.Type(resource=resource), namespace=namespace, name=name)
 
 
-class World:
+class UndoCluster:
     def __init__(self, clock: ManualClock) -> None:
         self.cluster = SimulatedCluster(clock=clock, settings=SETTINGS, without=TIME_DRIVEN_CONTROLLERS)
         self.cluster.handlers.simulations.forecast_undo = self._forecast_undo
@@ -177,12 +177,12 @@ class World:
         return contents
 
 
-def simulate(scenario: Callable[[World], Awaitable[R]]) -> R:
+def simulate(scenario: Callable[[UndoCluster], Awaitable[R]]) -> R:
     """Run a scenario in a new cluster with one node."""
     clock = ManualClock()
 
     async def run() -> R:
-        world = World(clock)
+        world = UndoCluster(clock)
         await world.cluster.client.create(manifest("Namespace", "default"))
         await world.cluster.start()
         await world.cluster.nodes.add("node-1")

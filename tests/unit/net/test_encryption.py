@@ -30,7 +30,7 @@ def node(name: str, message: str | None, reason: str = podencryption.ENCRYPTING)
     return Node.from_dict({"metadata": {"name": name}, "status": {"conditions": conditions}})
 
 
-class Cluster:
+class KeyExchange:
     """Nodes that each have their own, possibly outdated, view of the others' keys."""
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -80,8 +80,8 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    return Cluster(tmp_path, monkeypatch)
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> KeyExchange:
+    return KeyExchange(tmp_path, monkeypatch)
 
 
 @pytest.mark.parametrize("learning_chance", [1.0, 0.05])

@@ -7,7 +7,7 @@ from steersman_cli.compose._removal import VOLUMES, Remover, claims_of
 from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import Project
 from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
-from tests.sim.undo.world import CLAIM, World, manifest, simulated
+from tests.sim.undo.world import CLAIM, UndoCluster, manifest, simulated
 
 
 def project(name, key="data", service="", **volume):
@@ -16,7 +16,7 @@ def project(name, key="data", service="", **volume):
     return Project(name, {"services": services, "volumes": {key: {"name": f"{name}_{key}"} | volume}}, ())
 
 
-async def up(world: World, project: Project) -> tuple[str, str]:
+async def up(world: UndoCluster, project: Project) -> tuple[str, str]:
     """Return the claim that the service mounts, and the warnings."""
     known = await Remover(world.client(), project.name, "default", print).claims()
     conversion = convert(project, local=False, namespace="default", known=known)
@@ -25,7 +25,7 @@ async def up(world: World, project: Project) -> tuple[str, str]:
     return claims_of(conversion.documents[-1:]).pop(), str(conversion.changed or "")
 
 
-async def down(world: World, project: Project, *, volumes: bool = True) -> list[str]:
+async def down(world: UndoCluster, project: Project, *, volumes: bool = True) -> list[str]:
     """Return the remaining claims."""
     remover = Remover(world.client(), project.name, "default", print)
     await remover.down(project.services, project, volumes=volumes, whole=True, grace=None)

@@ -19,7 +19,7 @@ from control.registry import REGISTRY
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import Chain
 from tests.unit.control.ingress.asking import choose, ingress, rule
-from tests.unit.control.ingress.gateway.world import Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import Translated, gateway, route
 
 OPEN = "allowedRoutes: {namespaces: {from: All}}"
 
@@ -53,7 +53,7 @@ class Shared:
 
     def decide(self) -> None:
         translated = [ingresses.translate(obj) for obj in reversed(self.ingresses.values())]
-        self.cluster = Cluster(*self.manifests)
+        self.cluster = Translated(*self.manifests)
         inputs = dataclasses.replace(self.cluster.inputs, port_users=self.port_users, claims={})
         outcome = Translator().translate(inputs, "")
         claims = [*(claim for obj in translated for claim in obj.claims), *outcome.claims]

@@ -104,7 +104,7 @@ class WireEnd:
         return other.problem_here if other else ""
 
 
-class Cluster:
+class RaftNodes:
     def __init__(self) -> None:
         self.wire = Wire()
         self.disks = {name: MemoryFiles() for name in "abcd"}
@@ -156,14 +156,14 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    made = Cluster()
+async def cluster() -> AsyncIterator[RaftNodes]:
+    made = RaftNodes()
     yield made
     for name in list(made.nodes):
         await made.crash(name)
 
 
-async def test_a_proposal_gets_its_result_and_every_member_applies_it(cluster: Cluster) -> None:
+async def test_a_proposal_gets_its_result_and_every_member_applies_it(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     assert await asyncio.gather(*(leader.propose(b"%d" % n) for n in range(100))) == list(range(1, 101))
@@ -171,7 +171,7 @@ async def test_a_proposal_gets_its_result_and_every_member_applies_it(cluster: C
     assert {tuple(machine.values) for machine in cluster.machines.values()} == {tuple(b"%d" % n for n in range(100))}
 
 
-async def test_proposals_made_together_share_one_write(cluster: Cluster) -> None:
+async def test_proposals_made_together_share_one_write(cluster: RaftNodes) -> None:
     await cluster.start("a", members="a")
     node = await cluster.leader()
     before = node._wal._number
@@ -179,7 +179,7 @@ async def test_proposals_made_together_share_one_write(cluster: Cluster) -> None
     assert node._wal._number - before == 1
 
 
-async def test_a_member_that_does_not_lead_says_who_does(cluster: Cluster) -> None:
+async def test_a_member_that_does_not_lead_says_who_does(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     other = next(node for node in cluster.nodes.values() if node is not leader)
@@ -191,7 +191,7 @@ async def test_a_member_that_does_not_lead_says_who_does(cluster: Cluster) -> No
         await leader.propose(bytes(leader.config.max_entry_bytes + 1))
 
 
-async def test_a_leader_that_is_cut_off_reports_that_the_outcome_is_uncertain(cluster: Cluster) -> None:
+async def test_a_leader_that_is_cut_off_reports_that_the_outcome_is_uncertain(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     cluster.wire.cut.add(leader.config.name)
@@ -202,7 +202,7 @@ async def test_a_leader_that_is_cut_off_reports_that_the_outcome_is_uncertain(cl
         await leader.barrier(timeout_s=0.01)
 
 
-async def test_acknowledged_writes_survive_power_loss_of_everyone(cluster: Cluster) -> None:
+async def test_acknowledged_writes_survive_power_loss_of_everyone(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     for number in range(20):
@@ -214,7 +214,7 @@ async def test_acknowledged_writes_survive_power_loss_of_everyone(cluster: Clust
     assert cluster.machines[leader.config.name].values == [b"%d" % number for number in range(20)]
 
 
-async def test_a_new_leader_has_applied_everything_before_it_says_so(cluster: Cluster) -> None:
+async def test_a_new_leader_has_applied_everything_before_it_says_so(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     for number in range(50):
@@ -225,7 +225,7 @@ async def test_a_new_leader_has_applied_everything_before_it_says_so(cluster: Cl
     assert len(cluster.machines[follower.config.name].values) == 50
 
 
-async def test_snapshots_shorten_the_log_and_bring_a_member_up_to_date(cluster: Cluster) -> None:
+async def test_snapshots_shorten_the_log_and_bring_a_member_up_to_date(cluster: RaftNodes) -> None:
     cluster.settings |= {"snapshot_entries": 50, "trailing_entries": 5}
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
@@ -245,7 +245,7 @@ async def test_snapshots_shorten_the_log_and_bring_a_member_up_to_date(cluster: 
     assert cluster.machines[away].values == values
 
 
-async def test_a_quiet_member_releases_a_long_log_but_not_a_short_one(cluster: Cluster) -> None:
+async def test_a_quiet_member_releases_a_long_log_but_not_a_short_one(cluster: RaftNodes) -> None:
     cluster.settings |= {"quiet_snapshot_bytes": 5_000, "trailing_entries": 2}
     await cluster.start("a", members="a")
     leader = await cluster.leader()
@@ -266,7 +266,7 @@ async def test_a_quiet_member_releases_a_long_log_but_not_a_short_one(cluster: C
 
 
 async def test_a_purge_leaves_nothing_of_the_past_on_the_disk_and_followers_that_are_behind_get_the_state(
-    cluster: Cluster,
+    cluster: RaftNodes,
 ) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
@@ -289,7 +289,7 @@ async def test_a_purge_leaves_nothing_of_the_past_on_the_disk_and_followers_that
 
 
 async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_when_there_is_room(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
     await cluster.start("a", "b", "c")
@@ -323,7 +323,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
 
 
 async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
     cluster.settings["segment_bytes"] = 1 << 17  # the leader learns of its followers' disks by the next tick or two
@@ -366,7 +366,7 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
 
 
 async def test_a_log_that_fills_the_disk_makes_room_by_a_snapshot(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The state stays small, however much is written: so a disk that is large enough for it is large enough forever."""
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
@@ -384,7 +384,7 @@ async def test_a_log_that_fills_the_disk_makes_room_by_a_snapshot(
     assert cluster.disks["a"].used < 5 << 14
 
 
-async def test_on_a_small_disk_the_log_is_compacted_while_the_snapshot_fits(cluster: Cluster) -> None:
+async def test_on_a_small_disk_the_log_is_compacted_while_the_snapshot_fits(cluster: RaftNodes) -> None:
     cluster.machine = Newest
     await cluster.start("a", members="a")
     node = await cluster.leader()
@@ -408,7 +408,7 @@ class Sprawling(Tally):
 
 
 async def test_a_snapshot_that_does_not_fit_is_reported_so_that_the_state_can_shrink(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
     cluster.machine = Sprawling
@@ -421,7 +421,7 @@ async def test_a_snapshot_that_does_not_fit_is_reported_so_that_the_state_can_sh
     await cluster.until(lambda: node.status().snapshot_index > 0 and not node.status().problem)
 
 
-async def test_a_failed_fsync_never_acknowledges(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_failed_fsync_never_acknowledges(cluster: RaftNodes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
     await cluster.start("a", members="a")
     node = await cluster.leader()
@@ -437,7 +437,7 @@ async def test_a_failed_fsync_never_acknowledges(cluster: Cluster, monkeypatch: 
     assert await node.propose(b"after") == 2
 
 
-async def test_a_state_machine_that_raises_stops_the_member_for_good(cluster: Cluster) -> None:
+async def test_a_state_machine_that_raises_stops_the_member_for_good(cluster: RaftNodes) -> None:
     await cluster.start("a", members="a")
     node = await cluster.leader()
     with pytest.raises(NotLeaderError):
@@ -447,7 +447,7 @@ async def test_a_state_machine_that_raises_stops_the_member_for_good(cluster: Cl
         await node.barrier()
 
 
-async def test_leadership_can_be_followed_and_moved(cluster: Cluster) -> None:
+async def test_leadership_can_be_followed_and_moved(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     target = next(name for name in "abc" if name != leader.config.name)
@@ -467,7 +467,7 @@ async def test_leadership_can_be_followed_and_moved(cluster: Cluster) -> None:
         await leader.transfer_leadership("a")
 
 
-async def test_nobody_waits_for_a_member_that_cannot_take_over(cluster: Cluster) -> None:
+async def test_nobody_waits_for_a_member_that_cannot_take_over(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     target = next(name for name in "abc" if name != leader.config.name)
@@ -477,7 +477,7 @@ async def test_nobody_waits_for_a_member_that_cannot_take_over(cluster: Cluster)
     await leader.propose(b"1")
 
 
-async def test_a_stopping_leader_hands_over(cluster: Cluster) -> None:
+async def test_a_stopping_leader_hands_over(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     name, term = leader.config.name, leader.term
@@ -488,7 +488,7 @@ async def test_a_stopping_leader_hands_over(cluster: Cluster) -> None:
         pytest.fail("a stopped member has nothing to tell")
 
 
-async def test_members_are_added_promoted_and_removed_under_load(cluster: Cluster) -> None:
+async def test_members_are_added_promoted_and_removed_under_load(cluster: RaftNodes) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     done = asyncio.Event()
@@ -518,7 +518,7 @@ async def test_members_are_added_promoted_and_removed_under_load(cluster: Cluste
     assert {member.role for member in status.members} == {"leader", "follower"}
 
 
-async def test_too_much_waiting_is_refused(cluster: Cluster) -> None:
+async def test_too_much_waiting_is_refused(cluster: RaftNodes) -> None:
     cluster.settings["max_uncommitted_bytes"] = 1000
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
@@ -532,7 +532,7 @@ async def test_too_much_waiting_is_refused(cluster: Cluster) -> None:
         await first
 
 
-async def test_metrics_show_what_happened(cluster: Cluster) -> None:
+async def test_metrics_show_what_happened(cluster: RaftNodes) -> None:
     await cluster.start("a", members="a")
     node = await cluster.leader()
     await asyncio.gather(*(node.propose(b"x") for _ in range(7)))

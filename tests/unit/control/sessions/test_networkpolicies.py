@@ -43,7 +43,7 @@ class Cache:
                 changed(old, new)
 
 
-class World:
+class PolicyFeed:
     def __init__(self) -> None:
         self.pods, self.policies, self.namespaces = (
             Cache(kind) for kind in (PodDocument, NetworkPolicyDocument, NamespaceDocument)
@@ -109,7 +109,7 @@ CHANGES = st.one_of(
 
 @given(st.lists(CHANGES, max_size=30))
 def test_after_any_course_of_changes_each_node_knows_what_it_must_and_no_more(course: list[Any]) -> None:
-    world = World()
+    world = PolicyFeed()
     for cache, key, document in course:
         getattr(world, cache).put(key, document)
         world.settle()
@@ -119,7 +119,7 @@ def test_after_any_course_of_changes_each_node_knows_what_it_must_and_no_more(co
 
 
 def test_a_pod_that_matters_to_no_policy_is_sent_to_no_node() -> None:
-    world = World()
+    world = PolicyFeed()
     world.policies.put("a/p", policy("web", "db", ""))
     world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
     world.settle()
@@ -136,7 +136,7 @@ def test_a_pod_that_matters_to_no_policy_is_sent_to_no_node() -> None:
 @pytest.mark.parametrize("to", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])
 @pytest.mark.parametrize(("port", "expected"), [("http", True), (80, False)])
 def test_egress_to_a_named_port_of_any_pod_needs_all_pods(to: list[Any], port: Any, expected: bool) -> None:
-    world = World()
+    world = PolicyFeed()
     world.policies.put("a/p", {"spec": {"podSelector": {}, "egress": [{"to": to, "ports": [{"port": port}]}]}})
     world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
     world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
@@ -145,7 +145,7 @@ def test_egress_to_a_named_port_of_any_pod_needs_all_pods(to: list[Any], port: A
 
 
 def test_deleted_policies_and_pods_leave_no_entries() -> None:
-    world = World()
+    world = PolicyFeed()
     world.pods.put("a/x", pod("node-1", "web", "10.244.1.5"))
     world.policies.put("a/x", policy("web", "web", ""))
     world.policies.put("a/x", None)

@@ -22,7 +22,7 @@ NOTHING = {
 }
 
 
-class Cluster:
+class FakeClient:
     """Two pods in `shop`, whatever the selector."""
 
     async def kinds(self, **_: Any) -> list[pb.KindInfo]:
@@ -35,7 +35,7 @@ class Cluster:
 
 async def meant(words: str, *, unnamed: bool = False, **options: Any) -> list[tuple[str, str]]:
     session = Session(namespace="shop")
-    found = await select_objects(session, Cluster(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)
+    found = await select_objects(session, FakeClient(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)
     return [(f"{target.info.plural}/{name}", place) for target, place in found for name in target.names]
 
 

@@ -27,7 +27,7 @@ PEM = CertificateAuthority.create(ManualClock())[1].key
 KEYS = ServiceAccountKeys(service_account_keys.derived(PEM))
 
 
-class World:
+class TokenStore:
     """A store with an account and a pod, and the tokens over it."""
 
     def __init__(self) -> None:
@@ -67,8 +67,8 @@ class World:
 
 
 @pytest.fixture
-async def world() -> World:
-    made = World()
+async def world() -> TokenStore:
+    made = TokenStore()
     await made.put("/core/serviceaccounts/shop/cart", "sa-1")
     await made.put("/core/pods/shop/p", "pod-1")
     return made

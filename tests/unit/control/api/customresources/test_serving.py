@@ -112,7 +112,7 @@ def cron_tab(name: str = "a", **spec: Any) -> dict[str, Any]:
     }
 
 
-class Cluster:
+class CustomResourceApi:
     """One member, with the parts that follow definitions."""
 
     def __init__(self) -> None:
@@ -147,8 +147,8 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    made = Cluster()
+async def cluster() -> AsyncIterator[CustomResourceApi]:
+    made = CustomResourceApi()
     tasks = [asyncio.create_task(part()) for part in made.parts]
     await made.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
     yield made
@@ -165,7 +165,9 @@ async def refused(call: Any, why: str, reason: str = "Invalid") -> ApiError:
     return caught.value
 
 
-async def test_a_definition_is_established_and_its_kind_is_served_with_all_its_names(cluster: Cluster) -> None:
+async def test_a_definition_is_established_and_its_kind_is_served_with_all_its_names(
+    cluster: CustomResourceApi,
+) -> None:
     found = await cluster.define(definition())
     assert found["status"]["acceptedNames"] == {
         "plural": "crontabs",
@@ -182,7 +184,9 @@ async def test_a_definition_is_established_and_its_kind_is_served_with_all_its_n
     assert "CronTab" in {info.kind for info in await cluster.client.kinds()}
 
 
-async def test_unknown_fields_are_refused_warned_of_or_pruned_and_defaults_filled_in(cluster: Cluster) -> None:
+async def test_unknown_fields_are_refused_warned_of_or_pruned_and_defaults_filled_in(
+    cluster: CustomResourceApi,
+) -> None:
     await cluster.define(definition())
     document = cron_tab(extra=1, ports=[{"name": "p", "port": "http", "x": 2}], anything={"kept": {"deep": 1}})
     await refused(
@@ -222,12 +226,14 @@ async def test_unknown_fields_are_refused_warned_of_or_pruned_and_defaults_fille
         ({"replicas": 5, "maxReplicas": 3}, 'spec: Invalid value: "object": too many replicas'),
     ],
 )
-async def test_wrong_values_are_refused_in_kubernetes_words(cluster: Cluster, spec: dict[str, Any], why: str) -> None:
+async def test_wrong_values_are_refused_in_kubernetes_words(
+    cluster: CustomResourceApi, spec: dict[str, Any], why: str
+) -> None:
     await cluster.define(definition())
     await refused(cluster.client.create(cron_tab(**spec)), why)
 
 
-async def test_rules_run_where_types_hold_and_are_reported_as_skipped_otherwise(cluster: Cluster) -> None:
+async def test_rules_run_where_types_hold_and_are_reported_as_skipped_otherwise(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     error = await refused(
         cluster.client.create(cron_tab(cronSpec="odd", replicas=5, maxReplicas=3)), "too many replicas"
@@ -237,7 +243,7 @@ async def test_rules_run_where_types_hold_and_are_reported_as_skipped_otherwise(
     assert [cause.field for cause in error.causes] == ["spec.replicas", "<nil>"]
 
 
-async def test_a_rule_that_looks_back_holds_updates_only(cluster: Cluster) -> None:
+async def test_a_rule_that_looks_back_holds_updates_only(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     await cluster.client.create(cron_tab(image="one"))
     await refused(
@@ -248,7 +254,7 @@ async def test_a_rule_that_looks_back_holds_updates_only(cluster: Cluster) -> No
     assert (patched["spec"]["replicas"], patched["metadata"]["generation"]) == (2, 2)
 
 
-async def test_status_and_scale_have_writers_of_their_own(cluster: Cluster) -> None:
+async def test_status_and_scale_have_writers_of_their_own(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     made = await cluster.client.create({**cron_tab(), "status": {"replicas": 9}})
     assert "status" not in made
@@ -266,7 +272,7 @@ async def test_status_and_scale_have_writers_of_their_own(cluster: Cluster) -> N
     assert (await cluster.client.get(CRON, "a", "default"))["spec"]["replicas"] == 4
 
 
-async def test_tables_show_the_columns_of_the_definition_and_fields_select(cluster: Cluster) -> None:
+async def test_tables_show_the_columns_of_the_definition_and_fields_select(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     await cluster.client.create(cron_tab("a", image="one"))
     await cluster.client.create(cron_tab("b", image="two"))
@@ -277,7 +283,9 @@ async def test_tables_show_the_columns_of_the_definition_and_fields_select(clust
     assert resource.row(found, cluster.context.clock.now()) == ["b", "* * * * */5", 1, "0s"]
 
 
-async def test_old_objects_get_new_defaults_and_lose_dropped_fields_when_they_are_read(cluster: Cluster) -> None:
+async def test_old_objects_get_new_defaults_and_lose_dropped_fields_when_they_are_read(
+    cluster: CustomResourceApi,
+) -> None:
     await cluster.define(definition())
     await cluster.client.create(cron_tab(mode="slow"))
     found = await cluster.client.get(CRD, "crontabs.stable.example.com")
@@ -292,7 +300,7 @@ async def test_old_objects_get_new_defaults_and_lose_dropped_fields_when_they_ar
     assert "mode" not in read["spec"]
 
 
-async def test_what_stays_as_it_was_is_not_held_against_an_update(cluster: Cluster) -> None:
+async def test_what_stays_as_it_was_is_not_held_against_an_update(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     await cluster.client.create(cron_tab(image="one"))
     found = await cluster.client.get(CRD, "crontabs.stable.example.com")
@@ -307,7 +315,7 @@ async def test_what_stays_as_it_was_is_not_held_against_an_update(cluster: Clust
     )
 
 
-async def test_deleting_a_definition_deletes_its_objects_first(cluster: Cluster) -> None:
+async def test_deleting_a_definition_deletes_its_objects_first(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     held = cron_tab()
     held["metadata"]["finalizers"] = ["example.com/hold"]
@@ -331,7 +339,7 @@ async def test_deleting_a_definition_deletes_its_objects_first(cluster: Cluster)
     await refused(cluster.client.list(CRON, "default"), "no matches for kind", "NotFound")
 
 
-async def test_a_name_that_is_taken_is_not_accepted(cluster: Cluster) -> None:
+async def test_a_name_that_is_taken_is_not_accepted(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     other = definition()
     other["metadata"]["name"] = "tabs.stable.example.com"
@@ -342,7 +350,7 @@ async def test_a_name_that_is_taken_is_not_accepted(cluster: Cluster) -> None:
     assert condition(found, "Established")["reason"] == "NotAccepted"
 
 
-async def test_versions_without_conversion_differ_in_name_and_schema(cluster: Cluster) -> None:
+async def test_versions_without_conversion_differ_in_name_and_schema(cluster: CustomResourceApi) -> None:
     document = definition()
     old = {**document["spec"]["versions"][0], "name": "v1beta1", "storage": False, "deprecated": True}
     document["spec"]["versions"].append(old)
@@ -418,7 +426,7 @@ async def test_versions_without_conversion_differ_in_name_and_schema(cluster: Cl
         (lambda d: d["spec"].update(conversion={"strategy": "Webhook"}), "spec.conversion.webhook: Required value"),
     ],
 )
-async def test_a_wrong_definition_is_refused(cluster: Cluster, change: Any, why: str) -> None:
+async def test_a_wrong_definition_is_refused(cluster: CustomResourceApi, change: Any, why: str) -> None:
     document = deepcopy(definition())
     change(document)
     error = await refused(cluster.client.create(document), why.partition("…")[0])
@@ -431,7 +439,7 @@ def _spec(document: dict[str, Any]) -> dict[str, Any]:
 
 
 async def test_one_more_definition_has_none_of_another_group_looked_at_again(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: CustomResourceApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked_at: list[str] = []
     settle = DefinitionController._reconcile

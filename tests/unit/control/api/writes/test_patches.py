@@ -41,7 +41,7 @@ TEMPLATE_FIELDS = {
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "cm"}, "data": {"a": "1"}}
 
 
-class Cluster:
+class Patcher:
     """Shorthands for the API."""
 
     def __init__(self, api: Any) -> None:
@@ -94,8 +94,8 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(api: Any) -> Cluster:
-    return Cluster(api)
+def cluster(api: Any) -> Patcher:
+    return Patcher(api)
 
 
 def owners(document: Any) -> dict[tuple[str, ...], Any]:

@@ -13,7 +13,7 @@ from control.ingress.acme.requests import collect
 from control.ingress.ownership import Ownership
 from steersman.types import Secret
 from steersman.types.ingress import Ingress
-from tests.unit.control.ingress.gateway.world import Cluster
+from tests.unit.control.ingress.gateway.world import Translated
 
 OURS = Secret.from_dict(secrets.contents(b"chain", b"key", "https://ca.test"))
 
@@ -47,7 +47,7 @@ def requested(*objects: Ingress | str, stored: Secret | None = None, reserved: A
     seniority: dict[str, int] = {}
     for count in range(1, len(objects) + 1):
         translated = [(obj, ingresses.translate(obj)) for obj in objects[:count] if isinstance(obj, Ingress)]
-        outcome = Cluster(*(obj for obj in objects[:count] if isinstance(obj, str))).outcome
+        outcome = Translated(*(obj for obj in objects[:count] if isinstance(obj, str))).outcome
         claims = [*(claim for _, ingress in translated for claim in ingress.claims), *outcome.claims]
         ownership = Ownership(claims, reserved or {}, seniority)
         seniority = ownership.seniority
@@ -108,7 +108,7 @@ def test_no_secret_is_written_in_another_namespace():
 
 def test_a_gateway_with_its_own_address_answers_challenges_at_its_own_port_80():
     listener = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}"
-    outcome = Cluster(gateway("a", listener), pool=True).outcome
+    outcome = Translated(gateway("a", listener), pool=True).outcome
     [request] = collect([], outcome.listeners, outcome.claims, Ownership(outcome.claims, {}, {}), lambda _key: None)
     [(host, port)] = request.ports
     assert (host, port.gateway, port.public_number, port.chains[0].table) == ("shop.test", "a/g", 80, "http-80.a.g")

@@ -9,7 +9,7 @@ from control.ingress.gateway import addresses
 from control.ingress.gateway.addresses import OWN_ADDRESS, PROXY_PORTS, SHARED_ADDRESS
 from control.ingress.gateway.views import Gateway
 from tests.unit.control.ingress.asking import service_of
-from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Translated, gateway, route
 
 ADMIN = "rules: [{matches: [{path: {value: /admin}}], backendRefs: [{name: other, port: 80}]}]"
 TWO_GATEWAYS = (
@@ -26,7 +26,7 @@ status: {{loadBalancer: {{ingress: [{{ip: 192.0.2.50}}]}}}}
 
 
 def test_a_route_answers_only_at_the_address_of_its_gateway():
-    cluster = Cluster(*TWO_GATEWAYS, pool=True)
+    cluster = Translated(*TWO_GATEWAYS, pool=True)
     assert service_of(cluster.ask("http://a.example/admin", at="public")) == "web"
     assert service_of(cluster.ask("http://a.example/admin", at="internal")) == "other"
     assert cluster.ask("http://a.example/", at="internal") is None
@@ -36,7 +36,7 @@ def test_a_route_answers_only_at_the_address_of_its_gateway():
 
 
 def test_gateways_that_share_a_port_are_both_told():
-    cluster = Cluster(*TWO_GATEWAYS, gateway("name: http, port: 81, protocol: HTTP", name="apart"))
+    cluster = Translated(*TWO_GATEWAYS, gateway("name: http, port: 81, protocol: HTTP", name="apart"))
     assert service_of(cluster.ask("http://a.example/admin")) == "other"
     assert cluster.reasons("Gateway", "public")[OWN_ADDRESS] == f"False/{reports.ROUTES_SHARED}"
     assert cluster.reasons("Gateway", "apart")[OWN_ADDRESS] == "False/SharedAddress"
@@ -47,9 +47,9 @@ def test_gateways_that_share_a_port_are_both_told():
 
 def test_sharing_with_ingresses_is_a_warning_unless_it_was_asked_for():
     ingresses = {("TCP", 80): "http"}
-    [(_, message)] = Cluster(gateway(HTTP), claims=ingresses).outcome.sharing
+    [(_, message)] = Translated(gateway(HTTP), claims=ingresses).outcome.sharing
     assert "with the Ingresses" in message
-    assert not Cluster(gateway(HTTP, annotations={SHARED_ADDRESS: "true"}), claims=ingresses).outcome.sharing
+    assert not Translated(gateway(HTTP, annotations={SHARED_ADDRESS: "true"}), claims=ingresses).outcome.sharing
 
 
 def at(address: str, own: str = "") -> dict:
@@ -76,7 +76,7 @@ def at(address: str, own: str = "") -> dict:
     ],
 )
 def test_a_gateway_keeps_its_kind_of_address_unless_it_asks(fields, pool, own):
-    cluster = Cluster(gateway(HTTP, **fields), pool=pool)
+    cluster = Translated(gateway(HTTP, **fields), pool=pool)
     [port] = cluster.ports.values()
     assert (port.public_number, port.number in PROXY_PORTS, bool(cluster.outcome.own)) == (80, own, own)
 
@@ -93,14 +93,14 @@ def test_a_gateway_keeps_its_kind_of_address_unless_it_asks(fields, pool, own):
     ],
 )
 def test_a_gateway_is_programmed_once_its_service_has_the_address(service, requested, programmed):
-    cluster = Cluster(gateway(HTTP, addresses=[{"value": address} for address in requested]), service, pool=True)
+    cluster = Translated(gateway(HTTP, addresses=[{"value": address} for address in requested]), service, pool=True)
     assert cluster.reasons("Gateway", "edge")["Programmed"] == programmed
 
 
 def test_proxy_ports_stay_assigned_and_are_not_given_to_a_shared_listener():
     assigned = PROXY_PORTS[7]
     sharer = gateway(f"name: l, port: {assigned}, protocol: HTTP", name="sharer", annotations={SHARED_ADDRESS: "true"})
-    cluster = Cluster(sharer, gateway(HTTP), pool=True, proxy_ports={"default/edge/TCP/80": assigned, "gone": 28100})
+    cluster = Translated(sharer, gateway(HTTP), pool=True, proxy_ports={"default/edge/TCP/80": assigned, "gone": 28100})
     assert cluster.outcome.assignment.proxy_ports == {"default/edge/TCP/80": assigned}
     assert cluster.reasons("Gateway", "sharer", "l")["Accepted"] == "False/PortUnavailable"
 
@@ -113,7 +113,7 @@ def test_the_last_free_proxy_port_is_found():
 def test_the_service_has_one_port_for_each_number_and_transport():
     listeners = ("name: dns.tcp, port: 53, protocol: TCP", "name: dns.udp, port: 53, protocol: UDP", HTTP)
     second = "name: second, port: 80, protocol: HTTP, hostname: a.example"
-    cluster = Cluster(gateway(*listeners, second, infrastructure={"labels": {"team": "a"}}), pool=True)
+    cluster = Translated(gateway(*listeners, second, infrastructure={"labels": {"team": "a"}}), pool=True)
     own = cluster.outcome.own["default/edge"]
     service, endpoints = gatewayservices.desired_objects(
         own.gateway, gatewayservices.service_ports(own, ()), {"n": ["192.0.2.1"]}
@@ -131,7 +131,7 @@ def test_every_gateway_name_gives_a_valid_service_name(name):
 def test_a_request_gets_only_the_routes_of_the_listener_that_fits_best():
     listeners = (HTTP, "name: shop, port: 80, protocol: HTTP, hostname: '*.shop.example'")
     catch_all = route(f"{TO_WEB}\nhostnames: ['*.example', b.shop.example]", parent="name: edge, sectionName: http")
-    cluster = Cluster(gateway(*listeners), catch_all, pool=True)
+    cluster = Translated(gateway(*listeners), catch_all, pool=True)
     assert service_of(cluster.ask("http://a.example/", at="edge")) == "web"
     assert cluster.ask("http://a.shop.example/", at="edge") is None
     assert cluster.ask("http://b.shop.example/", at="edge") is None

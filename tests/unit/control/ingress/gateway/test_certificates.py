@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Translated, gateway, route
 
 CA = "---\nkind: ConfigMap\nmetadata: {name: ca}\ndata: {ca.crt: '-----BEGIN CERTIFICATE-----'}\n"
 
@@ -14,7 +14,7 @@ def validation(**ref: str) -> dict:
 
 
 def test_routes_behind_client_validation_are_not_in_the_shared_table():
-    cluster = Cluster(gateway(HTTPS, tls={"frontend": {"default": validation()}}), route(TO_WEB), CA)
+    cluster = Translated(gateway(HTTPS, tls={"frontend": {"default": validation()}}), route(TO_WEB), CA)
     [chain] = cluster.ports["TCP", 443].chains
     assert chain.client_validation.authorities == ("ConfigMap/default/ca",)
     assert list(cluster.tables) == [chain.table]
@@ -23,7 +23,7 @@ def test_routes_behind_client_validation_are_not_in_the_shared_table():
 
 def test_a_port_overrides_the_default_validation():
     frontend = {"default": validation(), "perPort": [{"port": 443, "tls": {}}]}
-    [chain] = Cluster(gateway(HTTPS, tls={"frontend": frontend}), CA).ports["TCP", 443].chains
+    [chain] = Translated(gateway(HTTPS, tls={"frontend": frontend}), CA).ports["TCP", 443].chains
     assert chain.client_validation is None
 
 
@@ -36,7 +36,7 @@ def test_a_port_overrides_the_default_validation():
     ],
 )
 def test_without_a_usable_ca_only_the_https_listener_is_closed(ref, reason):
-    cluster = Cluster(gateway(HTTP, HTTPS, tls={"frontend": {"default": validation(**ref)}}), CA)
+    cluster = Translated(gateway(HTTP, HTTPS, tls={"frontend": {"default": validation(**ref)}}), CA)
     reasons = cluster.reasons("Gateway", "edge", "https")
     assert (reasons["Accepted"], reasons["ResolvedRefs"]) == ("False/NoValidCACertificate", f"False/{reason}")
     assert list(cluster.ports) == [("TCP", 80)]
@@ -51,6 +51,6 @@ def test_without_a_usable_ca_only_the_https_listener_is_closed(ref, reason):
     ],
 )
 def test_the_gateway_presents_its_certificate_to_backends_with_tls(ref, presented, resolved):
-    cluster = Cluster(gateway(HTTP, tls={"backend": {"clientCertificateRef": ref}}), route(TO_WEB), POLICY)
+    cluster = Translated(gateway(HTTP, tls={"backend": {"clientCertificateRef": ref}}), route(TO_WEB), POLICY)
     assert cluster.ask("http://a.example/").backends[0].tls.certificate == presented
     assert cluster.reasons("Gateway", "edge")["ResolvedRefs"] == resolved

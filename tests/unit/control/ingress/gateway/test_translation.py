@@ -4,11 +4,11 @@ import pytest
 
 from control.ingress.gateway.attachment import domains
 from tests.unit.control.ingress.asking import service_of
-from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Cluster, gateway, route
+from tests.unit.control.ingress.gateway.world import HTTP, HTTPS, POLICY, TO_WEB, Translated, gateway, route
 
 
 def test_a_route_attaches_and_every_status_shows_it():
-    cluster = Cluster(gateway(HTTP), route(TO_WEB))
+    cluster = Translated(gateway(HTTP), route(TO_WEB))
     assert service_of(cluster.ask("http://a.example/x")) == "web"
     assert cluster.reasons("GatewayClass", "steersman")["Accepted"] == "True/Accepted"
     assert cluster.reasons("Gateway", "edge") == {
@@ -25,7 +25,7 @@ def test_a_route_attaches_and_every_status_shows_it():
 
 
 def test_a_gateway_of_another_class_is_left_alone():
-    cluster = Cluster(gateway(HTTP).replace("gatewayClassName: steersman", "gatewayClassName: other"), route(TO_WEB))
+    cluster = Translated(gateway(HTTP).replace("gatewayClassName: steersman", "gatewayClassName: other"), route(TO_WEB))
     assert not cluster.ports
     assert [obj.KIND for obj, _ in cluster.outcome.statuses] == ["GatewayClass"]
 
@@ -37,7 +37,7 @@ rules:
 - matches: [{path: {type: Exact, value: /one}}, {headers: [{name: Version, value: two}]}]
   backendRefs: [{name: other, port: 80}]
 """
-    cluster = Cluster(gateway(HTTP), route(spec))
+    cluster = Translated(gateway(HTTP), route(spec))
     responses = cluster.ask("http://a.example/one"), cluster.ask("http://a.example/x", version="two")
     assert [service_of(one) for one in responses] == ["other", "other"]
     assert service_of(cluster.ask("http://a.example/one/more")) == "web"
@@ -73,7 +73,7 @@ def test_hosts_are_what_listener_and_route_have_in_common(listener, hostnames, e
     ],
 )
 def test_why_a_route_is_not_accepted(listener, parent, spec, reason):
-    cluster = Cluster(gateway(listener), route(spec, parent=parent))
+    cluster = Translated(gateway(listener), route(spec, parent=parent))
     assert cluster.reasons("HTTPRoute", "web")["Accepted"] == f"False/{reason}"
     assert cluster.ask("http://b.example/") is None
 
@@ -85,7 +85,7 @@ def test_why_a_route_is_not_accepted(listener, parent, spec, reason):
 def test_routes_of_other_namespaces_are_allowed_by_the_listener(allowed, expected):
     spec = "rules: [{backendRefs: [{name: far, port: 80}]}]"
     listener = f"{HTTP}, allowedRoutes: {{namespaces: {{{allowed}}}}}"
-    cluster = Cluster(gateway(listener), route(spec, namespace="elsewhere", parent="name: edge, namespace: default"))
+    cluster = Translated(gateway(listener), route(spec, namespace="elsewhere", parent="name: edge, namespace: default"))
     assert (service_of(cluster.ask("http://a.example/")) == "far") is expected
 
 
@@ -99,7 +99,7 @@ def test_routes_of_other_namespaces_are_allowed_by_the_listener(allowed, expecte
     ],
 )
 def test_what_leads_nowhere_is_reported_and_answered_by_500(reference, reason):
-    cluster = Cluster(gateway(HTTP), route(f"rules: [{{backendRefs: [{{{reference}}}]}}]"))
+    cluster = Translated(gateway(HTTP), route(f"rules: [{{backendRefs: [{{{reference}}}]}}]"))
     assert cluster.reasons("HTTPRoute", "web") == {"Accepted": "True/Accepted", "ResolvedRefs": f"False/{reason}"}
     assert cluster.ask("http://a.example/").backends[0].service == ""
 
@@ -113,11 +113,11 @@ spec:
   to: [{group: "", kind: Service, name: far}]
 """
     spec = "rules: [{backendRefs: [{name: far, namespace: elsewhere, port: 80}]}]"
-    assert service_of(Cluster(gateway(HTTP), route(spec), grant).ask("http://a.example/")) == "far"
+    assert service_of(Translated(gateway(HTTP), route(spec), grant).ask("http://a.example/")) == "far"
 
 
 def test_https_by_the_name_that_clients_ask_for():
-    cluster = Cluster(gateway(HTTPS), route(TO_WEB))
+    cluster = Translated(gateway(HTTPS), route(TO_WEB))
     [chain] = cluster.ports["TCP", 443].chains
     assert (chain.server_names, chain.certificates) == (("a.example",), ("default/cert",))
     assert service_of(cluster.ask("https://a.example/")) == "web"
@@ -129,7 +129,7 @@ def test_https_by_the_name_that_clients_ask_for():
     [("name: none", "InvalidCertificateRef"), ("name: cert, namespace: elsewhere", "RefNotPermitted")],
 )
 def test_a_listener_without_its_certificate_does_not_answer(certificate, reason):
-    cluster = Cluster(gateway(HTTP, HTTPS.replace("name: cert", certificate)), route(TO_WEB))
+    cluster = Translated(gateway(HTTP, HTTPS.replace("name: cert", certificate)), route(TO_WEB))
     found = cluster.reasons("Gateway", "edge", "https")
     assert (found["ResolvedRefs"], found["Programmed"]) == (f"False/{reason}", "False/Invalid")
     assert cluster.reasons("Gateway", "edge")["Accepted"] == "True/ListenersNotValid"
@@ -138,12 +138,12 @@ def test_a_listener_without_its_certificate_does_not_answer(certificate, reason)
 
 def test_listeners_that_exclude_each_other():
     other = "name: tcp, port: 80, protocol: TCP"
-    cluster = Cluster(gateway(HTTP, other))
+    cluster = Translated(gateway(HTTP, other))
     assert cluster.reasons("Gateway", "edge", "http")["Conflicted"] == "True/ProtocolConflict"
     assert cluster.reasons("Gateway", "edge")["Accepted"] == "False/ListenersNotValid"
-    taken = Cluster(gateway(other), claims={("TCP", 80): "http"})
+    taken = Translated(gateway(other), claims={("TCP", 80): "http"})
     assert taken.reasons("Gateway", "edge", "tcp")["Accepted"] == "False/PortUnavailable"
-    unknown = Cluster(gateway("name: x, port: 80, protocol: example.com/x"))
+    unknown = Translated(gateway("name: x, port: 80, protocol: example.com/x"))
     assert unknown.reasons("Gateway", "edge", "x")["Accepted"] == "False/UnsupportedProtocol"
 
 
@@ -156,11 +156,11 @@ spec:
   listeners: [{name: b, port: 80, protocol: HTTP, hostname: b.example}, {name: again, port: 80, protocol: HTTP}]
 """
     allowed = gateway(HTTP, allowedListeners={"namespaces": {"from": "Same"}})
-    cluster = Cluster(allowed, text, route(TO_WEB, parent="name: more, kind: ListenerSet"))
+    cluster = Translated(allowed, text, route(TO_WEB, parent="name: more, kind: ListenerSet"))
     assert service_of(cluster.ask("http://b.example/")) == "web"
     assert cluster.status("Gateway", "edge")["attachedListenerSets"] == 1
     assert cluster.reasons("ListenerSet", "more", "again")["Conflicted"] == "True/HostnameConflict"
-    assert Cluster(gateway(HTTP), text).reasons("ListenerSet", "more")["Accepted"] == "False/NotAllowed"
+    assert Translated(gateway(HTTP), text).reasons("ListenerSet", "more")["Accepted"] == "False/NotAllowed"
 
 
 def test_routes_for_connections():
@@ -169,7 +169,7 @@ def test_routes_for_connections():
         "name: udp, port: 5353, protocol: UDP",
         "name: tls, port: 8443, protocol: TLS, tls: {mode: Passthrough}",
     )
-    cluster = Cluster(
+    cluster = Translated(
         gateway(*listeners),
         route(TO_WEB, kind="TCPRoute"),
         route(TO_WEB, kind="UDPRoute"),
@@ -183,7 +183,7 @@ def test_routes_for_connections():
 
 def test_grpc_by_service_and_method():
     spec = "rules: [{matches: [{method: {service: shop.Cart, method: Add}}], backendRefs: [{name: web, port: 80}]}]"
-    cluster = Cluster(gateway(HTTP), route(spec, kind="GRPCRoute"))
+    cluster = Translated(gateway(HTTP), route(spec, kind="GRPCRoute"))
     found = cluster.ask("http://a.example/shop.Cart/Add", method="POST")
     assert found.backends[0].protocol == "http2"
     assert cluster.ask("http://a.example/shop.Cart/Remove", method="POST") is None
@@ -199,7 +199,7 @@ rules:
   timeouts: {request: 1m30s, backendRequest: 500ms}
   backendRefs: [{name: web, port: 80, weight: 9}, {name: other, port: 80}]
 """
-    found = Cluster(gateway(HTTP), route(spec)).ask("http://a.example/")
+    found = Translated(gateway(HTTP), route(spec)).ask("http://a.example/")
     assert found.request_headers.set == (("a", "b"),)
     assert (found.rewrite.host, found.rewrite.prefix) == ("inner.example", "/new")
     assert found.mirrors[0].per_million == 100_000
@@ -209,19 +209,19 @@ rules:
 
 def test_a_redirect_keeps_the_listeners_port():
     spec = "rules: [{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.example}}]}]"
-    cluster = Cluster(gateway(HTTP, "name: more, port: 8080, protocol: HTTP"), route(spec))
+    cluster = Translated(gateway(HTTP, "name: more, port: 8080, protocol: HTTP"), route(spec))
     assert [cluster.ask("http://a.example/", port=port).redirect.port for port in (80, 8080)] == [0, 8080]
 
 
 def test_a_filter_that_is_not_served_lets_nothing_pass():
     spec = "rules: [{filters: [{type: ExtensionRef}], backendRefs: [{name: web, port: 80}]}]"
-    cluster = Cluster(gateway(HTTP), route(spec))
+    cluster = Translated(gateway(HTTP), route(spec))
     assert cluster.ask("http://a.example/").status == 500
     assert cluster.reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
 
 
 def test_a_policy_has_backends_spoken_to_by_tls():
-    cluster = Cluster(gateway(HTTP), route(TO_WEB), POLICY)
+    cluster = Translated(gateway(HTTP), route(TO_WEB), POLICY)
     tls = cluster.ask("http://a.example/").backends[0].tls
     assert (tls.hostname, tls.verified) == ("web.example", True)
     assert cluster.reasons("BackendTLSPolicy", "tls") == {
@@ -231,7 +231,7 @@ def test_a_policy_has_backends_spoken_to_by_tls():
     missing = POLICY.replace(
         "wellKnownCACertificates: System", "caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]"
     )
-    cluster = Cluster(gateway(HTTP), route(TO_WEB), missing)
+    cluster = Translated(gateway(HTTP), route(TO_WEB), missing)
     assert cluster.ask("http://a.example/").backends[0].service == "", (
         "nothing is sent to a server that cannot be verified"
     )
@@ -242,7 +242,7 @@ def test_a_policy_has_backends_spoken_to_by_tls():
 
 def test_a_gateway_asks_for_addresses():
     def programmed(address):
-        return Cluster(gateway(HTTP, addresses=[address])).reasons("Gateway", "edge")
+        return Translated(gateway(HTTP, addresses=[address])).reasons("Gateway", "edge")
 
     assert programmed({"value": "192.0.2.1"})["Programmed"] == "True/Programmed"
     assert programmed({"value": "192.0.2.9"})["Programmed"] == "False/AddressNotUsable"
@@ -256,7 +256,7 @@ kind: Service
 metadata: {name: meshed, namespace: default, labels: {steersman.io/mesh: enabled}}
 spec: {clusterIP: 10.96.0.7, ports: [{port: 80}, {port: 81}]}
 """
-    cluster = Cluster(meshed, route(TO_WEB, parent=f"{parent}meshed, port: 80"))
+    cluster = Translated(meshed, route(TO_WEB, parent=f"{parent}meshed, port: 80"))
     ((table, domains_of),) = cluster.tables.items()
     assert (table, service_of(domains_of["*"][0])) == ("mesh-default.meshed-80", "web")
     assert domains_of["*"][0].backends[0].near
@@ -268,14 +268,14 @@ spec: {clusterIP: 10.96.0.7, ports: [{port: 80}, {port: 81}]}
         "port": 80,
     }
     for name, reason in (("none", "NoMatchingParent"), ("web", "NotInMesh")):
-        alone = Cluster(route(TO_WEB, parent=f"{parent}{name}"))
+        alone = Translated(route(TO_WEB, parent=f"{parent}{name}"))
         assert alone.reasons("HTTPRoute", "web")["Accepted"] == f"False/{reason}"
         assert not alone.tables
 
 
 def test_a_line_break_in_a_filter_never_reaches_a_header():
     spec = 'rules: [{filters: [{type: CORS, cors: {allowHeaders: ["a\\r\\nX-Extra: 1"]}}], backendRefs: [{name: web, port: 80}]}]'
-    cluster = Cluster(gateway(HTTP), route(spec))
+    cluster = Translated(gateway(HTTP), route(spec))
     assert (cluster.ask("http://a.example/").status, cluster.ask("http://a.example/").cors) == (500, None)
     assert cluster.reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
 
@@ -291,7 +291,7 @@ spec: {clusterIP: 10.96.0.7, ports: [{port: 80}]}
         "name: api, namespace: elsewhere, port: 80",
     )
     to_api = f"rules: [{{backendRefs: [{{{api}}}]}}]"
-    cluster = Cluster(meshed, route(to_api, parent=parent))
+    cluster = Translated(meshed, route(to_api, parent=parent))
     assert cluster.tables["mesh-elsewhere.api-80@default"]["*"][0].backends[0].service == "elsewhere/api"
     assert len(cluster.tables) == 1, "other namespaces' clients are not affected"
     for spec in (
@@ -299,7 +299,7 @@ spec: {clusterIP: 10.96.0.7, ports: [{port: 80}]}
         f"{to_api}\nparentRefs: [{{{parent}}}, {{name: edge}}]",
         f"rules: [{{filters: [{{type: RequestMirror, requestMirror: {{backendRef: {{{api}}}}}}}]}}]",
     ):
-        cluster = Cluster(meshed, gateway(HTTP), route(spec, parent=parent))
+        cluster = Translated(meshed, gateway(HTTP), route(spec, parent=parent))
         assert cluster.reasons("HTTPRoute", "web")["ResolvedRefs"] == "False/RefNotPermitted", spec
 
 
@@ -309,7 +309,7 @@ kind: ListenerSet
 metadata: {{name: more}}
 spec: {{parentRef: {{name: edge}}, listeners: [{{{HTTP}}}]}}
 """
-    cluster = Cluster(gateway(HTTP, allowedListeners={"namespaces": {"from": "Same"}}), listener_set)
+    cluster = Translated(gateway(HTTP, allowedListeners={"namespaces": {"from": "Same"}}), listener_set)
     assert cluster.reasons("ListenerSet", "more")["Programmed"] == "False/ListenersNotValid"
     assert cluster.reasons("ListenerSet", "more", "http")["Programmed"] == "False/HostnameConflict"
     assert cluster.status("Gateway", "edge")["attachedListenerSets"] == 0
@@ -319,13 +319,14 @@ spec: {{parentRef: {{name: edge}}, listeners: [{{{HTTP}}}]}}
 def test_a_change_of_the_host_header_that_envoy_rejects_is_reported(change):
     spec = f"rules: [{{filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{{change}}}}}]}}]"
     assert (
-        Cluster(gateway(HTTP), route(spec)).reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
+        Translated(gateway(HTTP), route(spec)).reasons("HTTPRoute", "web")["PartiallyInvalid"]
+        == "True/UnsupportedValue"
     )
 
 
 def test_a_status_has_no_more_addresses_than_its_schema_allows():
     nodes = tuple(f"192.0.2.{number}" for number in range(1, 30))
-    assert len(Cluster(gateway(HTTP), addresses=nodes).status("Gateway", "edge")["addresses"]) == 16
+    assert len(Translated(gateway(HTTP), addresses=nodes).status("Gateway", "edge")["addresses"]) == 16
 
 
 @pytest.mark.parametrize(
@@ -339,14 +340,16 @@ def test_a_status_has_no_more_addresses_than_its_schema_allows():
 def test_the_connections_of_an_invalid_backend_are_accepted_and_closed(backends, expected):
     spec = f"rules: [{{backendRefs: [{backends}]}}]"
     [chain] = (
-        Cluster(gateway("name: db, port: 5432, protocol: TCP"), route(spec, kind="TCPRoute")).ports["TCP", 5432].chains
+        Translated(gateway("name: db, port: 5432, protocol: TCP"), route(spec, kind="TCPRoute"))
+        .ports["TCP", 5432]
+        .chains
     )
     assert [(backend.service, backend.weight) for backend in chain.backends] == expected
 
 
 def test_later_rules_of_a_tcp_route_are_reported_and_the_first_is_served():
     spec = "rules: [{backendRefs: [{name: web, port: 80}]}, {backendRefs: [{name: other, port: 80}]}]"
-    cluster = Cluster(gateway("name: db, port: 5432, protocol: TCP"), route(spec, kind="TCPRoute"))
+    cluster = Translated(gateway("name: db, port: 5432, protocol: TCP"), route(spec, kind="TCPRoute"))
     assert [backend.service for backend in cluster.ports["TCP", 5432].chains[0].backends] == ["default/web"]
     reasons = cluster.reasons("TCPRoute", "web")
     assert (reasons["Accepted"], reasons["PartiallyInvalid"]) == ("True/Accepted", "True/UnsupportedValue")
@@ -354,7 +357,7 @@ def test_later_rules_of_a_tcp_route_are_reported_and_the_first_is_served():
 
 def test_the_status_says_that_a_rule_is_served_without_its_backends_filter():
     spec = "rules: [{backendRefs: [{name: web, port: 80, filters: [{type: URLRewrite, urlRewrite: {hostname: b}}]}]}]"
-    cluster = Cluster(gateway(HTTP), route(spec))
+    cluster = Translated(gateway(HTTP), route(spec))
     assert service_of(cluster.ask("http://a.example/")) == "web"
     assert "only the filter is dropped" in cluster.status("HTTPRoute", "web")["parents"][0]["conditions"][-1]["message"]
 
@@ -382,12 +385,12 @@ def serving(cluster):
 @pytest.mark.parametrize("edit", [("b.example",), ("", "TCP")])
 def test_a_listener_stays_with_its_holder_when_an_older_set_is_edited(pool, edit):
     holder, edited = team_listener("b", "b.example"), team_listener("a", *edit)
-    cluster = Cluster(OPEN_GATEWAY, team_listener("a", "a.example"), holder, pool=pool)
+    cluster = Translated(OPEN_GATEWAY, team_listener("a", "a.example"), holder, pool=pool)
     for _ in range(2):
-        cluster = Cluster(OPEN_GATEWAY, edited, holder, pool=pool, after=cluster)
+        cluster = Translated(OPEN_GATEWAY, edited, holder, pool=pool, after=cluster)
         assert serving(cluster) == {"b"}
-    assert serving(Cluster(OPEN_GATEWAY, edited, pool=pool, after=cluster)) == {"a"}
-    assert serving(Cluster(OPEN_GATEWAY, edited, holder, pool=pool)) == {"a"}  # without a holder, age decides
+    assert serving(Translated(OPEN_GATEWAY, edited, pool=pool, after=cluster)) == {"a"}
+    assert serving(Translated(OPEN_GATEWAY, edited, holder, pool=pool)) == {"a"}  # without a holder, age decides
 
 
 @pytest.mark.parametrize(
@@ -400,13 +403,13 @@ kind: HTTPRoute
 metadata: {name: web, namespace: b}
 spec: {parentRefs: [{name: edge, namespace: default}], hostnames: [b.example], rules: [{}]}
 """
-    before = Cluster(OPEN_GATEWAY, served, pool=True)
-    cluster = Cluster(OPEN_GATEWAY, served, team_listener(team, hostname, port=80), pool=True, after=before)
+    before = Translated(OPEN_GATEWAY, served, pool=True)
+    cluster = Translated(OPEN_GATEWAY, served, team_listener(team, hostname, port=80), pool=True, after=before)
     assert bool(serving(cluster)) is accepted
 
 
 def test_tls_listeners_with_overlapping_hostnames_say_so():
     tls = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: pair}]}"
     hosts = {"a": "a.example", "b": "b.test", "c": "*.example"}
-    cluster = Cluster(gateway(*(f'name: {name}, hostname: "{host}", {tls}' for name, host in hosts.items())))
+    cluster = Translated(gateway(*(f'name: {name}, hostname: "{host}", {tls}' for name, host in hosts.items())))
     assert [name for name in hosts if "OverlappingTLSConfig" in cluster.reasons("Gateway", "edge", name)] == ["a", "c"]

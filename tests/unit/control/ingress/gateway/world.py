@@ -54,7 +54,7 @@ spec: {targetRefs: [{group: "", kind: Service, name: web}], validation: {hostnam
 """
 
 
-class Cluster:
+class Translated:
     """What the objects of some manifests come to."""
 
     def __init__(
@@ -64,7 +64,7 @@ class Cluster:
         addresses: tuple[str, ...] = ("192.0.2.1",),
         pool: bool = False,
         proxy_ports: dict | None = None,
-        after: Cluster | None = None,
+        after: Translated | None = None,
     ) -> None:
         self.objects: dict[type, list[Any]] = {}
         documents = [one for text in (BASE, *manifests) for one in yaml.safe_load_all(text) if one]
