@@ -54,6 +54,10 @@ HARD_STATE = struct.Struct("<BQQH")
 ENTRY = struct.Struct("<BQQBI")
 RESET = struct.Struct("<BQQ")
 BLANK_BYTES = 1 << 20  # the block size for zeroing the tail of a segment
+# The first write to a preallocated block changes the file's metadata, which makes its sync slower. So a small frame
+# also writes this many zeros after itself, and the syncs of the next frames have only data to write.
+ZERO_AHEAD_BYTES = 128 << 10
+SMALL_FRAME_BYTES = 16 << 10  # for larger frames, writing every block twice would cost more than it saves
 RESERVE = "reserve"
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
@@ -111,6 +115,8 @@ class Wal:
         self._segments: list[_Segment] = []
         self._file: File | None = None
         self._offset = 0  # the offset of the next frame; all earlier bytes are durable
+        self._size = 0  # the size of the current segment
+        self._zeroed = 0  # the offset up to which zeros were written ahead
         self._number = 1  # the number of the next frame
         self._hard_state = HardState()
         self._failed = False
@@ -214,7 +220,10 @@ class Wal:
         _zero_from(file, offset)
         file.reserve(max(self._segment_bytes, offset))
         file.sync()
-        self._file, self._offset = file, offset
+        self._append_to(file, offset)
+
+    def _append_to(self, file: File, offset: int) -> None:
+        self._file, self._offset, self._zeroed, self._size = file, offset, offset, file.size()
 
     def _replay(self, replay: _Replay, segment: _Segment, records: memoryview, frame_offset: int) -> None:
         offset = 0
@@ -283,9 +292,8 @@ class Wal:
             for entry in batch.entries:
                 parts += (ENTRY.pack(RECORD_ENTRY, entry.index, entry.term, entry.kind, len(entry.data)), entry.data)
             records = b"".join(parts)
-            assert self._file is not None
             need = HEADER.size + len(records) + ALIGN
-            if self._offset + need > self._file.size():
+            if self._offset + need > self._size:
                 self._begin_segment(need)
             self._write(records, batch.entries[-1].index if batch.entries else 0)
             self._hard_state = batch.hard_state
@@ -402,15 +410,20 @@ class Wal:
         if self._file is not None:
             self._file.close()
         self._segments.append(_Segment(name, self._number))
-        self._file, self._offset = file, len(frame)
+        self._append_to(file, len(frame))
         self._number += 1
 
     def _write(self, records: bytes, last_index: int) -> None:
         assert self._file is not None
         frame = _encode_frame(self._number, records)
         self._file.write(self._offset, frame)
+        end = self._offset + len(frame)
+        # Not on a nearly full disk, because a copy-on-write file system needs new space to write a block again.
+        if self._zeroed < end < self._size and len(frame) <= SMALL_FRAME_BYTES and not (self.low or self.tight):
+            self._zeroed = min(end + ZERO_AHEAD_BYTES, self._size)
+            self._file.write(end, bytes(self._zeroed - end))
         self._file.sync()
-        self._offset += len(frame)
+        self._offset = end
         self._number += 1
         segment = self._segments[-1]
         segment.last_index = max(segment.last_index, last_index)

@@ -13,7 +13,7 @@ from control.raft.core import Batch, StoredState
 from control.raft.files import MemoryFiles
 from control.raft.interface import LogDamagedError
 from control.raft.messages import Entry, HardState, InstallSnapshot, Membership, SnapshotMeta
-from control.raft.wal import Wal
+from control.raft.wal import ZERO_AHEAD_BYTES, Wal
 
 FIRST = Membership(frozenset("abc"), frozenset(), {"a": "a:1"}, "test")
 SEGMENT = 1024
@@ -340,3 +340,16 @@ def test_any_run_of_writes_and_crashes_keeps_what_was_acknowledged(
             model = [*model[: start - 1], *more]
     _, stored = reopened(disk)
     assert list(stored.entries) == model
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_zeros_written_ahead_erase_no_frame_and_extend_no_segment(disk: MemoryFiles, seed: int) -> None:
+    rng, saved, segment_bytes = random.Random(seed), [], 3 * ZERO_AHEAD_BYTES
+    for _ in range(8):
+        wal = Wal(disk, segment_bytes)
+        assert list(wal.open(FIRST).entries) == saved
+        for length in rng.choices((10, 9_000, ZERO_AHEAD_BYTES + 1), (5, 10, 1), k=15):
+            saved.append(Entry(len(saved) + 1, 1, rng.randbytes(length)))
+            wal.save(batch(saved[-1]))
+            assert disk.open(newest_segment(disk)).size() == segment_bytes
+        disk.crash()
