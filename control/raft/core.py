@@ -466,8 +466,10 @@ class Core:
         if position is not None:
             self._append_from_leader(message.entries[position:])
         last = message.prev_index + len(message.entries)
-        self.log.commit_to(min(message.commit, last))
-        self._acknowledge(message.sender, last)
+        is_new_commit = self.log.commit_to(min(message.commit, last))
+        # A new commit index alone needs no response. If the leader does wait for one, it asks again after a heartbeat.
+        if message.entries or not is_new_commit:
+            self._acknowledge(message.sender, last)
 
     def _append_from_leader(self, entries: Sequence[Entry]) -> None:
         """Append entries to a follower's log, and first remove any entries that conflict with them."""

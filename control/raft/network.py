@@ -24,9 +24,9 @@ from control.raft import wire
 from control.raft.channels import SERVER_OPTIONS, open_channel, reason_of, server_credentials
 from control.raft.files import File
 from control.raft.interface import RaftConfig, RaftListenError
-from control.raft.messages import Append, InstallSnapshot, Message
+from control.raft.messages import InstallSnapshot, Message
 from control.raft.metrics import RaftMetrics
-from control.raft.peer import Peer
+from control.raft.peer import Peer, is_empty_append
 from control.raft.servicer import Servicer
 from control.raft.stream import Listener
 from control.raft.transport import Receiver
@@ -38,6 +38,10 @@ logger = logging.getLogger(__name__)
 
 SNAPSHOT_TIMEOUT_S = 60.0  # for one chunk, and for the check at the end
 SNAPSHOT_CHUNK_BYTES = 512 << 10
+# Messages with only a commit index wait for this many turns of the event loop. Clients get their responses first, and
+# under load the next entries replace these messages. A timer would save more, but leave followers behind (ADR 020).
+WAITING_TURNS = 12
+WAITING_S = 0.01  # the upper limit of that delay, because a busy loop has long turns
 
 
 def _at_host(address: str, host: str) -> str:
@@ -68,7 +72,8 @@ class NetworkTransport:
         self._listener: Listener | None = None
         self._server: grpc.aio.Server | None = None
         self._tasks: set[asyncio.Task[None]] = set()
-        self._last_append: tuple[Append | None, pb.Message] = (None, pb.Message())
+        self._last_encoded: tuple[Message | None, bytes] = (None, b"")
+        self._delayed_flush: asyncio.Handle | None = None
 
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
@@ -100,7 +105,26 @@ class NetworkTransport:
         for message in messages:
             peer = self._peers.get(message.to)
             if peer is not None:
-                peer.send(message)
+                peer.add(message)
+        if not all(map(is_empty_append, messages)):
+            self._flush()
+        elif self._delayed_flush is None:
+            loop = asyncio.get_running_loop()
+            self._flush_later(loop, WAITING_TURNS, loop.time() + WAITING_S)
+
+    def _flush_later(self, loop: asyncio.AbstractEventLoop, turns: int, deadline: float) -> None:
+        if turns and loop.time() < deadline:
+            self._delayed_flush = loop.call_soon(self._flush_later, loop, turns - 1, deadline)
+        else:
+            self._delayed_flush = None
+            self._flush()
+
+    def _flush(self) -> None:
+        if self._delayed_flush is not None:
+            self._delayed_flush.cancel()
+            self._delayed_flush = None
+        for peer in self._peers.values():
+            peer.flush()
 
     def send_snapshot(self, message: InstallSnapshot, file: File) -> None:
         task = asyncio.get_running_loop().create_task(self._send_snapshot(message, file))
@@ -180,14 +204,12 @@ class NetworkTransport:
                 name,
             )
 
-    def encoded(self, message: Message) -> pb.Message:
-        """Encode a message. An Append that goes to several members is encoded only once."""
-        if not isinstance(message, Append) or not message.entries:
-            return wire.encode(message)
-        last, encoded = self._last_append
+    def encoded(self, message: Message) -> bytes:
+        """Serialize a batch that has only this message. One that goes to several members is serialized only once."""
+        last, encoded = self._last_encoded
         if last is None or msgspec.structs.replace(last, to=message.to) != message:
-            encoded = wire.encode(message)
-            self._last_append = message, encoded
+            encoded = pb.Batch(messages=[wire.encode(message)]).SerializeToString()
+            self._last_encoded = message, encoded
         return encoded
 
     def _connect(self, name: str, address: str, *, guest: bool = False) -> None:

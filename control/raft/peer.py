@@ -12,6 +12,7 @@ import logging
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import lru_cache
 from typing import Any, NamedTuple, Protocol
 
 from control.raft import stream
@@ -19,7 +20,7 @@ from control.raft import transport_pb2 as pb
 from control.raft import transport_pb2_grpc as rpc
 from control.raft.channels import open_channel, reason_of
 from control.raft.interface import RaftConfig, TlsFiles
-from control.raft.messages import Append, AppendResponse, Message, size
+from control.raft.messages import Append, Message, size
 from control.raft.metrics import RaftMetrics
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
@@ -34,10 +35,6 @@ RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
 MAX_QUEUED_MESSAGES = 4096
 MAX_BATCH_BYTES = 2 << 20
 MESSAGE_OVERHEAD_BYTES = 64
-# A message with only a commit index is delayed by this many turns of the event loop. Under load, it then shares a batch
-# with the next entries from the clients that the commit released.
-WAITING_TURNS = 12
-WAITING_S = 0.01  # upper limit of that delay, because heartbeats queue behind it and a busy loop has long turns
 
 
 class Network(Protocol):
@@ -51,8 +48,8 @@ class Network(Protocol):
     address: str
     own_problem: str
 
-    def encoded(self, message: Message) -> pb.Message:
-        """Encode a message as protobuf."""
+    def encoded(self, message: Message) -> bytes:
+        """Serialize a batch that has only this message."""
         ...
 
     def candidates(self, peer: Peer) -> list[str]:
@@ -86,8 +83,7 @@ class Peer:
         self._retry = asyncio.Event()
         self._poked = True  # send an initial batch with this member's name and problem
         self._errors: dict[str, str] = {}  # by address, the least recently tried first
-        # The last response. A duplicate of it is delayed, to share a batch with another message.
-        self._response: AppendResponse | None = None
+        self._stream: stream.Stream | None = None  # set while `flush` may write to it
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def stop(self) -> None:
@@ -95,8 +91,10 @@ class Peer:
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
 
-    def send(self, message: Message) -> None:
-        """Queue a message, or drop it."""
+    def add(self, message: Message) -> None:
+        """Queue a message for the next `flush`, or drop it."""
+        if self._queue and isinstance(message, Append) and is_empty_append(self._queue[-1]):
+            self._queued_bytes -= _bytes(self._queue.pop())  # the new message has the commit index too
         length = _bytes(message)
         limit = 2 * self._transport.config.max_inflight_bytes
         if self._waiting or len(self._queue) >= MAX_QUEUED_MESSAGES or self._queued_bytes + length > limit:
@@ -104,14 +102,11 @@ class Peer:
             return
         self._queue.append(message)
         self._queued_bytes += length
-        if not isinstance(message, AppendResponse) or message != self._response:
-            self._wake.set()
-        else:
-            asyncio.get_running_loop().call_later(WAITING_S, self._wake_for_queue)
-        if isinstance(message, AppendResponse):
-            self._response = message
 
-    def _wake_for_queue(self) -> None:
+    def flush(self) -> None:
+        """Send the queued messages now if the stream has room, or else leave them to the connection's task."""
+        if self._queue and self._stream is not None and self._stream.writable.is_set():
+            self._stream.send(self._next_batch())
         if self._queue:
             self._wake.set()
 
@@ -135,6 +130,7 @@ class Peer:
             try:
                 await self._session()
             except (Exception, asyncio.CancelledError) as error:
+                self._stream = None
                 reason = reason_of(error)
                 if self.connected or reason != self._errors.pop(self.address, ""):
                     logger.info(
@@ -173,40 +169,43 @@ class Peer:
                     self._wake.clear()
                     await self._wake.wait()
                     continue
-                if all(map(_can_wait, self._queue)):
-                    await _wait_for_batching()
                 await link.write(self._next_batch())
                 if not self.connected:
                     logger.info("connected %s", fields(member=self.name, address=self.address, by=link.protocol))
-                    self.connected = True
+                    self.connected, self._stream = True, link.stream
                     self._errors.clear()
                     self._transport.on_connected(self)
             await link.ended
 
-    def _next_batch(self) -> pb.Batch:
-        total, messages = 0, []
+    def _next_batch(self) -> bytes:
+        """Serialize a batch from parts, which protobuf merges when it parses them."""
+        transport, total = self._transport, 0
+        parts = [
+            _header(transport.config.name, transport.address, transport.receiver.cluster_id, transport.own_problem)
+        ]
         while self._queue and total < MAX_BATCH_BYTES:
             message = self._queue.popleft()
             total += _bytes(message)
-            messages.append(self._transport.encoded(message))
+            parts.append(transport.encoded(message))
         self._queued_bytes -= total
-        poked, self._poked = self._poked, False
-        return pb.Batch(
-            sender=self._transport.config.name,
-            sender_address=self._transport.address,
-            cluster_id=self._transport.receiver.cluster_id,
-            problem=self._transport.own_problem,
-            messages=messages,
-            moved=self._transport.moved() if poked else None,
-        )
+        if self._poked:
+            self._poked = False
+            parts.append(pb.Batch(moved=transport.moved()).SerializeToString())
+        return b"".join(parts)
+
+
+@lru_cache(maxsize=1)
+def _header(sender: str, address: str, cluster_id: str, problem: str) -> bytes:
+    return pb.Batch(sender=sender, sender_address=address, cluster_id=cluster_id, problem=problem).SerializeToString()
 
 
 class _Link(NamedTuple):
     """A connection to a peer. `ended` raises the error that closed it."""
 
     protocol: str
-    write: Callable[[pb.Batch], Awaitable[None]]
+    write: Callable[[bytes], Awaitable[None]]
     ended: asyncio.Future[Any]
+    stream: stream.Stream | None = None
 
 
 @asynccontextmanager
@@ -228,10 +227,14 @@ async def _by_stream(address: str, name: str, tls: TlsFiles, closing: AsyncExitS
     connection = await stream.connect(address, name, tls)
     closing.callback(connection.close)
 
-    async def refusal() -> None:
-        raise ConnectionError((await connection.read()).decode(errors="replace"))
+    def refused(reason: bytes) -> None:
+        raise ConnectionError(reason.decode(errors="replace"))
 
-    return _Link("stream", lambda batch: connection.write(batch.SerializeToString()), asyncio.create_task(refusal()))
+    async def write(batch: bytes) -> None:
+        connection.send(batch)
+        await connection.writable.wait()
+
+    return _Link("stream", write, asyncio.create_task(connection.receive(refused)), connection)
 
 
 async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
@@ -239,28 +242,19 @@ async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitSta
     call = rpc.RaftTransportStub(await closing.enter_async_context(open_channel(address, name, tls))).Deliver()
     await call.wait_for_connection()
 
-    async def write(batch: pb.Batch) -> None:
+    async def write(batch: bytes) -> None:
         async with asyncio.timeout(WRITE_TIMEOUT_S):
-            await call.write(batch)
+            await call.write(pb.Batch.FromString(batch))
 
     return _Link("gRPC", write, asyncio.ensure_future(call))
 
 
-async def _wait_for_batching() -> None:
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + WAITING_S
-    for _ in range(WAITING_TURNS):
-        await asyncio.sleep(0)
-        if loop.time() >= deadline:
-            return
+def is_empty_append(message: Message) -> bool:
+    """Return whether a message carries only the commit index."""
+    return isinstance(message, Append) and not message.entries
 
 
 def _bytes(message: Message) -> int:
     if isinstance(message, Append):
         return MESSAGE_OVERHEAD_BYTES + sum(map(size, message.entries))
     return MESSAGE_OVERHEAD_BYTES
-
-
-def _can_wait(message: Message) -> bool:
-    """Return whether a message can be delayed, because it carries only the commit index."""
-    return isinstance(message, Append) and not message.entries

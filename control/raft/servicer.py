@@ -57,8 +57,7 @@ class Servicer(rpc.RaftTransportServicer):
             )
             return
         try:
-            while True:
-                self._receive_batch(pb.Batch.FromString(await stream.read()), names)
+            await stream.receive(lambda message: self._receive_batch(pb.Batch.FromString(message), names))
         except _RefusedError as refused:
             await stream.refuse(str(refused))
 

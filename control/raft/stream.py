@@ -21,7 +21,7 @@ import ssl
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, NoReturn
 
 from control.raft.interface import TlsFiles
 
@@ -33,79 +33,123 @@ IDLE_TIMEOUT_S: Final = 4  # counted in timer ticks, so that a pause of this pro
 HANDSHAKE_S: Final = 10.0  # the timeout for a client's greeting and TLS handshake
 LINGER_S: Final = 2.0  # the time that a rejected client gets to read the reason
 CHUNK_BYTES: Final = 256 << 10
+CLOSED: Final = "the connection was closed"
 
 
 class NotGreetedError(ConnectionError):
     """The peer closed the connection after the greeting, because it supports only gRPC."""
 
 
-class Stream:
-    """One end of a connection. The owner must call `close`."""
+class Stream(asyncio.Protocol):
+    """One end of a connection. Messages are sent and handled without a switch to another task.
 
-    def __init__(self, reader: StreamReader, writer: StreamWriter) -> None:
-        self._reader = reader
-        self._writer = writer
+    The owner must call `receive` or `refuse` at once, because data is buffered until then, and `close` in the end.
+
+    Attributes:
+        writable: clear while the send buffer is full.
+    """
+
+    def __init__(self, plain: StreamWriter) -> None:
+        self.writable = asyncio.Event()
+        self.writable.set()
+        self._plain = plain  # closes the connection when it is garbage collected
+        self._loop = asyncio.get_running_loop()
+        self._transport: asyncio.Transport
+        self._timer: asyncio.TimerHandle
+        self._buffer = bytearray()
+        self._handle: Callable[[bytes], object] | None = None
+        self._error: asyncio.Future[Exception] = self._loop.create_future()  # once it is done, input is discarded
+        self._closed = asyncio.Event()
         self._silent_s = 0
         self._sent_since_tick = False
-        self._timer = asyncio.get_running_loop().call_later(1, self._tick)
+
+    async def start_tls(self, context: ssl.SSLContext, server_name: str | None = None) -> None:
+        """Take over the connection, as the client if `server_name` is given. Raises OSError."""
+        await self._plain.drain()
+        transport = await self._loop.start_tls(
+            self._plain.transport, self, context, server_side=server_name is None, server_hostname=server_name
+        )
+        if transport is None:
+            raise ConnectionError(CLOSED)
+        self._transport = transport
+        self._timer = self._loop.call_later(1, self._tick)
 
     @property
     def common_names(self) -> list[str]:
         """The common names in the peer's certificate."""
-        subject = self._writer.get_extra_info("peercert")["subject"]
+        subject = self._transport.get_extra_info("peercert")["subject"]
         return [value for part in subject for name, value in part if name == "commonName"]
 
-    async def read(self) -> bytes:
-        """The next message. Raises OSError."""
-        while True:
-            if length := int.from_bytes(await self._read_exactly(LENGTH_BYTES)):
-                return await self._read_exactly(length)
+    async def receive(self, handle: Callable[[bytes], object]) -> NoReturn:
+        """Call `handle` with each message. Raises its exception, or OSError when the connection ends."""
+        self._handle = handle
+        self.data_received(b"")
+        raise await self._error
 
-    async def _read_exactly(self, remaining: int) -> bytes:
-        """Read in chunks that each reset the idle timer, because a large message can take long on a slow link."""
-        chunks = []
-        while remaining:
-            if not (chunk := await self._reader.read(remaining)):
-                raise ConnectionError("the connection was closed")
-            self._silent_s = 0
-            chunks.append(chunk)
-            remaining -= len(chunk)
-        return b"".join(chunks)
-
-    async def write(self, message: bytes) -> None:
-        """Send a message, and wait while the send buffer is full. Raises OSError."""
-        if self._writer.is_closing():
-            raise self._reader.exception() or ConnectionError("the connection was closed")
-        self._send(message)
-        await self._writer.drain()
+    def send(self, message: bytes) -> None:
+        """Send a message. If the connection has ended, the message is dropped, and `receive` raises the reason."""
+        if not self._transport.is_closing():
+            self._sent_since_tick = True
+            self._transport.write(len(message).to_bytes(LENGTH_BYTES) + message)
 
     async def refuse(self, reason: str) -> None:
         """Send the reason for a refusal and wait for the peer to close, because a reset would discard unread data."""
-        with suppress(OSError):  # includes TimeoutError
+        self._fail(ConnectionError(reason))
+        self.send(reason.encode())
+        with suppress(TimeoutError):
             async with asyncio.timeout(LINGER_S):
-                await self.write(reason.encode())
-                while await self._reader.read(CHUNK_BYTES):
-                    pass
+                await self._closed.wait()
 
     def close(self) -> None:
         """Close the connection. Messages in flight may be lost."""
         self._timer.cancel()
-        _abort(self._writer)
+        with suppress(AttributeError):  # asyncio raises this for a TLS transport that is already closed
+            self._transport.abort()
 
-    def _send(self, message: bytes) -> None:
-        self._sent_since_tick = True
-        self._writer.write(len(message).to_bytes(LENGTH_BYTES) + message)
+    def data_received(self, data: bytes) -> None:
+        self._silent_s = 0  # for a part of a message too, because a large one can take long on a slow link
+        if self._error.done():
+            return
+        buffer = self._buffer
+        buffer += data
+        while buffer and self._handle is not None:
+            end = LENGTH_BYTES + int.from_bytes(buffer[:LENGTH_BYTES])
+            if len(buffer) < end:
+                return
+            message = bytes(memoryview(buffer)[LENGTH_BYTES:end])
+            del buffer[:end]
+            try:
+                if message:
+                    self._handle(message)
+            except Exception as error:
+                self._fail(error)
+                return
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._fail(exc or ConnectionError(CLOSED))
+        self._closed.set()
+        self.writable.set()
+
+    def pause_writing(self) -> None:
+        self.writable.clear()
+
+    def resume_writing(self) -> None:
+        self.writable.set()
+
+    def _fail(self, error: Exception) -> None:
+        if not self._error.done():
+            self._error.set_result(error)
 
     def _tick(self) -> None:
         self._silent_s += 1
-        if self._silent_s > IDLE_TIMEOUT_S or self._writer.is_closing():
-            self._reader.set_exception(ConnectionError(f"no data received for {IDLE_TIMEOUT_S} s"))
+        if self._silent_s > IDLE_TIMEOUT_S:
+            self._fail(ConnectionError(f"no data received for {IDLE_TIMEOUT_S} s"))
             self.close()
             return
         if not self._sent_since_tick:
-            self._send(b"")
+            self.send(b"")
         self._sent_since_tick = False
-        self._timer = asyncio.get_running_loop().call_later(1, self._tick)
+        self._timer = self._loop.call_later(1, self._tick)
 
 
 async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
@@ -117,11 +161,12 @@ async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
         writer.write(GREETING)
         if not await _is_greeted(reader):
             raise NotGreetedError(f"{name} supports only Raft over gRPC")
-        await writer.start_tls(context, server_hostname=name)
+        stream = Stream(writer)
+        await stream.start_tls(context, name)
     except BaseException:
-        _abort(writer)
+        writer.transport.abort()
         raise
-    return Stream(reader, writer)
+    return stream
 
 
 async def _is_greeted(reader: StreamReader, prefix: bytes = b"") -> bool:
@@ -166,7 +211,7 @@ class Listener:
         task = asyncio.create_task(self._connection(reader, writer))
         self._connections.add(task)
         task.add_done_callback(self._connections.discard)
-        task.add_done_callback(lambda _: _abort(writer))
+        task.add_done_callback(lambda _: writer.transport.abort())
 
     async def _connection(self, reader: StreamReader, writer: StreamWriter) -> None:
         try:
@@ -187,8 +232,8 @@ class Listener:
                 return
             context = _context(ssl.PROTOCOL_TLS_SERVER, self._tls)
             writer.write(GREETING)
-            await writer.start_tls(context)
-        stream = Stream(reader, writer)
+            stream = Stream(writer)
+            await stream.start_tls(context)
         try:
             await self._serve(stream)
         finally:
@@ -207,7 +252,7 @@ class Listener:
         try:
             await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))
         finally:
-            _abort(inner_writer)
+            inner_writer.transport.abort()
 
 
 async def _copy(reader: StreamReader, writer: StreamWriter) -> None:
@@ -216,11 +261,6 @@ async def _copy(reader: StreamReader, writer: StreamWriter) -> None:
             writer.write(data)
             await writer.drain()
     writer.close()
-
-
-def _abort(writer: StreamWriter) -> None:
-    with suppress(AttributeError):  # asyncio raises this for a TLS transport that is already closed
-        writer.transport.abort()
 
 
 def _context(side: ssl._SSLMethod, tls: TlsFiles) -> ssl.SSLContext:

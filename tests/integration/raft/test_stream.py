@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import random
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -13,19 +14,29 @@ import pytest
 from control.raft import stream
 from control.raft import transport_pb2 as pb
 from control.raft.channels import server_credentials
+from control.raft.messages import Append, Entry
 from steersman_common.eventloop import EventLoop
 from tests.integration.raft.conftest import Authority, Lab
 from tests.integration.raft.test_cluster import start_all, write
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 VOTE = pb.Message(term=99, vote_request=pb.VoteRequest(last_index=9999, last_term=99, transfer=True))
+
+
+async def first_message(connection: stream.Stream) -> bytes:
+    def stop(message: bytes) -> None:
+        raise EOFError(message)
+
+    with pytest.raises(EOFError) as stopped:
+        await connection.receive(stop)
+    return stopped.value.args[0]
 
 
 async def refusal(lab: Lab, tls, batch: pb.Batch) -> str:
     connection = await stream.connect(lab.addresses["control-1"], "control-1", tls)
     try:
-        await connection.write(batch.SerializeToString())
-        return (await connection.read()).decode()
+        connection.send(batch.SerializeToString())
+        return (await first_message(connection)).decode()
     finally:
         connection.close()
 
@@ -105,19 +116,18 @@ async def test_a_connection_lasts_while_the_other_end_lives_and_no_longer(raft_l
 
     async def echo(connection: stream.Stream) -> None:
         accepted.put_nowait(connection)
-        while True:
-            await connection.write(await connection.read())
+        await connection.receive(connection.send)
 
     listener = stream.Listener(tls, echo, "")
     await listener.start(raft_lab.addresses["control-1"])
     frozen, living = [await stream.connect(raft_lab.addresses["control-1"], "control-1", tls) for _ in range(2)]
     try:
         (await accepted.get())._timer.cancel()  # as in a process that is stopped: its kernel keeps the connection
-        answer = asyncio.ensure_future(living.read())
+        answer = asyncio.ensure_future(first_message(living))
         with pytest.raises(ConnectionError, match="no data received"):
-            await frozen.read()
+            await first_message(frozen)
         large = os.urandom(5 << 20)
-        await living.write(large)
+        living.send(large)
         assert await answer == large
     finally:
         frozen.close()
@@ -139,19 +149,50 @@ async def test_garbage_is_hung_up_on(raft_lab: Lab, garbage: bytes) -> None:
     writer.close()
 
 
-async def test_a_message_may_take_longer_than_the_idle_timeout() -> None:
-    reader, length = asyncio.StreamReader(), 2 * stream.IDLE_TIMEOUT_S
-    connection = stream.Stream(reader, Mock(is_closing=lambda: False))
-    reader.feed_data(length.to_bytes(stream.LENGTH_BYTES))
-    reading = asyncio.create_task(connection.read())
-    for _ in range(length):  # one byte per tick
-        connection._timer.cancel()
+@pytest.mark.parametrize("seed", range(5))
+async def test_messages_may_arrive_in_any_parts_and_take_longer_than_the_idle_timeout(seed: int) -> None:
+    rng, received, connection = random.Random(seed), [], stream.Stream(Mock())
+    connection._transport = Mock()
+    messages = [rng.randbytes(rng.choice((0, 1, 5, 300))) for _ in range(30)]
+    data = b"".join(len(message).to_bytes(stream.LENGTH_BYTES) + message for message in (*messages, b"cut off"))[:-1]
+    receiving = asyncio.create_task(connection.receive(received.append))  # it starts after the first part
+    while data:
+        length = rng.randint(1, 20)
+        connection.data_received(data[:length])
+        data = data[length:]
         connection._tick()
-        reader.feed_data(b"x")
+        connection._timer.cancel()
         await asyncio.sleep(0)
-    assert await reading == b"x" * length
-    reader.feed_data(length.to_bytes(stream.LENGTH_BYTES) + b"x")
-    reader.feed_eof()
+    connection.connection_lost(None)
     with pytest.raises(ConnectionError, match="closed"):
-        await connection.read()
-    connection.close()
+        await receiving
+    assert received == [message for message in messages if message]
+
+
+async def test_a_peer_that_stops_reading_takes_bounded_memory_and_then_gets_its_messages_in_order(
+    raft_lab: Lab,
+) -> None:
+    received = []
+
+    def note(data: bytes) -> None:
+        received.extend(
+            entry.index for message in pb.Batch.FromString(data).messages for entry in message.append.entries
+        )
+
+    async def serve(connection: stream.Stream) -> None:
+        await connection.receive(note)
+
+    listener = stream.Listener(raft_lab.authority.issue("system:member:control-2", "control-2"), serve, "")
+    await listener.start(raft_lab.addresses["control-2"])
+    try:
+        transport = (await raft_lab.start("control-1"))._transport
+        await until(lambda: transport.reachable("control-2"))
+        peer, data = transport._peers["control-2"], bytes(1 << 20)
+        for index in range(100):  # the peer shares this event loop, so it reads nothing meanwhile
+            transport.send([Append("control-1", "control-2", 1, 0, 0, (Entry(index, 1, data),), 0)])
+        last = peer._queue[-1].entries[0].index
+        assert last < 50
+        await until(lambda: last in received)
+        assert received == list(range(last + 1))
+    finally:
+        await listener.stop()

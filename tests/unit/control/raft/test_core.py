@@ -590,3 +590,18 @@ def test_the_empty_entry_of_a_term_is_not_a_command() -> None:
     net = Fabric()
     net.elect("a")
     assert [entry.kind for entry in net.applied["b"]] == [EntryKind.EMPTY]
+
+
+def test_a_probe_that_a_follower_takes_for_a_commit_notice_is_repeated() -> None:
+    net = Fabric()
+    leader = net.elect("a")
+    index = leader.propose([b"x"])
+    for name in "abc":
+        net.drain(name)
+        net.deliver()
+    leader.progress["b"].probe(index + 1)
+    net.settle()
+    assert net["b"].log.commit == index
+    assert leader.progress["b"].paused  # b has not responded
+    net.tick(leader.config.heartbeat_ticks)
+    assert leader.progress["b"].state is ProgressState.REPLICATE
