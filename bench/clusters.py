@@ -34,6 +34,7 @@ VALUE: Final = "x" * 1024
 STEER_CONTROL: Final = str(Path(sys.executable).with_name("steer-control"))
 CONFIG_MAP: Final = pb.Type(kind="ConfigMap", api_version="v1")
 NODES: Final = 3
+CALLS_PER_VISIT: Final = 20
 OUR_PORT, ETCD_PORT = 18400, 18500  # the first port of each cluster
 START_TIMEOUT_S: Final = 60.0
 FAST_RECONNECT: Final = (*CHANNEL_OPTIONS, ("grpc.max_reconnect_backoff_ms", 100))
@@ -72,6 +73,10 @@ class Cluster(ABC):
     @abstractmethod
     def list(self, limit: int) -> bytes:
         """The request that lists the objects, in one answer."""
+
+    @abstractmethod
+    def count(self, listed: bytes) -> int:
+        """The number of objects in the response to `list`."""
 
     @abstractmethod
     async def leader(self) -> int:
@@ -204,6 +209,9 @@ class Ours(Cluster):
             writes=[pb.BatchRequest.Write(create=self.create(name)) for name in names]
         ).SerializeToString()
 
+    def count(self, listed: bytes) -> int:
+        return len(msgspec.json.decode(pb.ListResponse.FromString(listed).items))
+
     def get(self, name: str) -> bytes:
         return pb.GetRequest(type=CONFIG_MAP, namespace="default", name=name).SerializeToString()
 
@@ -268,6 +276,9 @@ class Etcd(Cluster):
     def put(self, name: str) -> bytes:
         return epb.PutRequest(key=self.prefix + name.encode(), value=VALUE.encode()).SerializeToString()
 
+    def count(self, listed: bytes) -> int:
+        return len(epb.RangeResponse.FromString(listed).kvs)
+
     def get(self, name: str) -> bytes:
         return epb.RangeRequest(key=self.prefix + name.encode()).SerializeToString()
 
@@ -292,6 +303,11 @@ class Etcd(Cluster):
 
 
 _numbers = itertools.count()
+
+
+def member_for(client: int, clients: int, call: int) -> int:
+    """Choose the member for a client's call. A single client visits all in turn, because the leader answers sooner."""
+    return (client if clients > 1 else call // CALLS_PER_VISIT) % NODES
 
 
 def fresh(label: str) -> str:

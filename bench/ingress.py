@@ -74,8 +74,11 @@ async def _load(port: int, pid: int) -> tuple[float, float]:
     ]
     await asyncio.sleep(ROUND_S)
     count, seconds, cpu = answered[0], CLOCK.monotonic() - began, cpu_s(pid) - spent
+    failed = sum(transport.is_closing() for transport, _ in opened)  # also after a failed assertion in the protocol
     for transport, _ in opened:
         transport.abort()
+    if failed:
+        raise RuntimeError(f"{failed} of {CONNECTIONS} connections to port {port} were closed or got an error")
     return count / seconds, count / cpu
 
 

@@ -36,11 +36,11 @@ async def _fill(server: Server, count: int) -> None:
 
 async def _list_ms(server: Server, query: str, items: int) -> float:
     connection, request = await Connection.open(server.port, server.tls), request_of("GET", f"{EVERYWHERE}?{query}")
-    _, body = await connection.ask(request)  # the first request builds the index
+    body = await connection.expect(200, request)  # the first request builds the index
     assert len(json.loads(body)["items"]) == items, body[:300]
     used = server.cpu_s
     for _ in range(REPEATS):
-        await connection.ask(request)
+        await connection.expect(200, request)
     connection.close()
     return (server.cpu_s - used) / REPEATS * 1e3
 
@@ -48,11 +48,12 @@ async def _list_ms(server: Server, query: str, items: int) -> float:
 async def _longest_wait_ms(server: Server) -> float:
     """Return the worst latency of repeated GETs while another client lists all objects."""
     lister, other = [await Connection.open(server.port, server.tls) for _ in range(2)]
-    listing, longest = asyncio.ensure_future(lister.ask(request_of("GET", EVERYWHERE))), 0.0
+    listing, longest = asyncio.ensure_future(lister.expect(200, request_of("GET", EVERYWHERE))), 0.0
     while not listing.done():
         began = CLOCK.monotonic()
-        await other.ask(request_of("GET", f"{NAMESPACE}/read-0"))
+        await other.expect(200, request_of("GET", f"{NAMESPACE}/read-0"))
         longest = max(longest, CLOCK.monotonic() - began)
+    await listing
     lister.close()
     other.close()
     return longest * 1e3
@@ -67,7 +68,7 @@ async def _write_us(server: Server, count: int) -> float:
         await stream.get()  # the headers
     used = server.cpu_s
     for _ in range(REPEATS):
-        await writer.ask(_creation(server.created))
+        await writer.expect(201, _creation(server.created))
         server.created += 1
         for stream in streams:
             await stream.get()

@@ -75,6 +75,13 @@ class Connection(asyncio.Protocol):
         self._transport.write(request)
         return self._waiting
 
+    async def expect(self, status: int, request: bytes) -> bytes:
+        """Send a request, and return the response's body. Raises RuntimeError if it has another status."""
+        actual_status, body = await self.ask(request)
+        if actual_status != status:
+            raise RuntimeError(f"{actual_status}: {body[:300]!r}")
+        return body
+
     def follow(self, request: bytes) -> asyncio.Queue[tuple[float, bytes]]:
         """Send a streaming request. The received data goes to `lines`."""
         self.lines = asyncio.Queue()
@@ -140,10 +147,8 @@ async def run_load(
     async def work(connection: Connection) -> None:
         for request in requests:
             begin = CLOCK.monotonic()
-            actual_status, body = await connection.ask(request)
+            await connection.expect(status, request)
             times.append((CLOCK.monotonic() - begin) * 1e3)
-            if actual_status != status:
-                raise RuntimeError(f"{actual_status}: {body[:300]!r}")
 
     begin = CLOCK.monotonic()
     await asyncio.gather(*(work(connection) for connection in connections))

@@ -7,6 +7,7 @@ share two cores, so a rate mostly reflects their combined CPU time per operation
 from __future__ import annotations
 
 import asyncio
+import itertools
 import multiprocessing
 import statistics
 import sys
@@ -21,8 +22,9 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from bench.clusters import NODES, Cluster, Etcd, Ours, fresh
+from bench.clusters import NODES, START_TIMEOUT_S, Cluster, Etcd, Ours, fresh, member_for
 from bench.harness import CLOCK, Figure
+from steersman.v1 import objects_pb2 as pb
 
 SECONDS = 4.0  # the duration of each load test
 PUT_CLIENTS = (1, 64, 256)
@@ -53,19 +55,34 @@ async def _rate(clients: int, work: Callable[[int], Awaitable[Any]]) -> float:
     return done / (CLOCK.monotonic() - begin)
 
 
+async def _create_batch(cluster: Ours, method: Any, count: int) -> None:
+    """Create objects in one call. The call succeeds even if its writes fail, so check each result."""
+    response = await method(cluster.batch([fresh("batch") for _ in range(count)]))
+    for result in pb.BatchResponse.FromString(response).results:
+        if result.HasField("error"):
+            raise RuntimeError(f"a write in a batch failed: {result.error.message}")
+
+
 async def _loads(cluster: Cluster, channels: list[grpc.aio.Channel], results: Results) -> None:
     puts = [cluster.method(channel, "put") for channel in channels]
     gets = [cluster.method(channel, "get") for channel in channels]
     await puts[0](cluster.put("seed"))
+    calls = itertools.count()
     for clients in PUT_CLIENTS:
-        results[f"puts {clients}"] = await _rate(clients, lambda n: puts[n % NODES](cluster.put(fresh("put"))))
+
+        def put(number: int, clients: int = clients) -> Any:
+            return puts[member_for(number, clients, next(calls))](cluster.put(fresh("put")))
+
+        results[f"puts {clients}"] = await _rate(clients, put)
+    for _ in range(next(calls), LISTED, CLIENTS):  # on a slow machine, the loads create too few objects to list
+        await asyncio.gather(*(put(number) for number in range(CLIENTS)))
     request = cluster.get("seed")
     results["gets"] = await _rate(CLIENTS, lambda n: gets[n % NODES](request))
     if isinstance(cluster, Ours):
         batches = [cluster.method(channel, "batch") for channel in channels]
 
         async def batched(number: int) -> None:
-            await batches[number % NODES](cluster.batch([fresh("batch") for _ in range(BATCH)]))
+            await _create_batch(cluster, batches[number % NODES], BATCH)
 
         results["batched"] = BATCH * await _rate(CLIENTS, batched)
 
@@ -76,8 +93,10 @@ async def _list(cluster: Cluster, channels: list[grpc.aio.Channel], results: Res
         times = []
         for _ in range(LIST_ROUNDS):
             begin = CLOCK.monotonic()
-            await cluster.method(channels[0], "list")(cluster.list(limit))
+            listed = await cluster.method(channels[0], "list")(cluster.list(limit))
             times.append((CLOCK.monotonic() - begin) * 1000)
+            if (count := cluster.count(listed)) != limit:
+                raise RuntimeError(f"{cluster.name} listed {count} objects instead of {limit}")
         results[name] = median(times)
 
 
@@ -129,7 +148,7 @@ async def _failover(cluster: Cluster, results: Results) -> None:
     for _ in range(FAILOVERS):
         leader = await cluster.leader()
         survivor = (leader + 1) % NODES
-        async with cluster.channel(survivor) as channel:
+        async with cluster.channel(survivor) as channel, asyncio.timeout(START_TIMEOUT_S):
             put = cluster.method(channel, "put")
             await put(cluster.put(fresh("before")))
             cluster.kill(leader)
@@ -150,9 +169,7 @@ async def _fill_and_restart(cluster: Ours, results: Results) -> None:
     async with cluster.channel(await cluster.leader()) as channel:
         batch = cluster.method(channel, "batch")
         for _ in range(STORED // STORED_BATCH // 4):
-            await asyncio.gather(
-                *(batch(cluster.batch([fresh("stored") for _ in range(STORED_BATCH)])) for _ in range(4))
-            )
+            await asyncio.gather(*(_create_batch(cluster, batch, STORED_BATCH) for _ in range(4)))
     results["memory"] = max(cluster.memory_mb(member) for member in cluster.processes)
     follower = (await cluster.leader() + 1) % NODES
     cluster.kill(follower)

@@ -6,6 +6,7 @@ It runs in the tests' simulated internet (`World`). pasta (the package passt) is
 from __future__ import annotations
 
 import json
+import math
 import shutil
 import subprocess
 import sys
@@ -40,13 +41,16 @@ STACKS = {
         ),
     ),
 }
+START_S = 30
 REFUSAL_LIMIT_S = 3
 CONNECT = f"""
 import socket, time
 began = time.monotonic()
 try:
     socket.create_connection(("{names.WEB_ADDRESS}", 81), {REFUSAL_LIMIT_S})
-except OSError:
+except TimeoutError:
+    print("inf")
+except ConnectionRefusedError:
     print(1000 * (time.monotonic() - began))
 """
 
@@ -61,12 +65,15 @@ def _running(command: Sequence[str]) -> Iterator[None]:
 
 
 def _measure(world: World, *prefix: str) -> list[float]:
-    """Download and upload in MB/s, and milliseconds until a connection to a closed port fails."""
+    """Download and upload in MB/s, and milliseconds until a connection to a closed port is refused, if ever."""
 
     def transfer(*flags: str) -> float:
+        deadline = time.monotonic() + START_S
         while (
             done := world.run(*prefix, "iperf3", "-c", names.WEB_ADDRESS, "-t2", "-J", *flags, check=False)
         ).returncode:
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"iperf3 failed: {done.stdout[-300:]}")
             time.sleep(0.1)  # the server is not listening yet
         return json.loads(done.stdout)["end"]["sum_received"]["bits_per_second"] / 8e6
 
@@ -86,7 +93,7 @@ def _measure_stack(world: World, stack: str) -> list[float]:
 
 
 def run() -> list[Figure]:
-    rows = (("download", "MB/s"), ("upload", "MB/s"), (f"closed port, at most {REFUSAL_LIMIT_S} s", "ms"))
+    rows = (("download", "MB/s"), ("upload", "MB/s"), ("closed port", "ms"))
     with (
         TemporaryDirectory() as directory,
         World.create(Path(directory)) as world,
@@ -95,6 +102,8 @@ def run() -> list[Figure]:
         direct = _measure(world)
         return [
             Figure(f"{stack}: {label}", value, unit, "direct", floor)
+            if math.isfinite(value)
+            else Figure(f"{stack}: {label}, no response in {REFUSAL_LIMIT_S} s", 1, "timeout")
             for stack in filter(shutil.which, STACKS)
             for (label, unit), value, floor in zip(rows, _measure_stack(world, stack), direct, strict=True)
         ]

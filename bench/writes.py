@@ -20,6 +20,7 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
+from bench.clusters import member_for
 from bench.harness import CLOCK, Figure, at_most, running_lab
 from control.ca import files
 from lab.balancer import enter_network
@@ -72,7 +73,7 @@ def _measure_steersman(directory: str, namespace: str, members: list[str]) -> di
                     "metadata": {"name": f"w-{count}-{number}", "namespace": "default"},
                     "data": {"value": VALUE},
                 }
-                await clients[number // 1_000_000 % len(clients)].create(document)
+                await clients[member_for(number // 1_000_000, count, number)].create(document)
 
             results[count] = await _load(count, write)
         for client in clients:
@@ -111,7 +112,7 @@ def _etcd(pki: Path, ports: list[int]) -> dict[int, tuple[float, float]]:
 
             async def write(number: int, count: int = count) -> None:
                 key = f"/core/configmaps/default/w-{count}-{number}".encode()
-                await puts[number // 1_000_000 % len(puts)]((key, VALUE.encode()))
+                await puts[member_for(number // 1_000_000, count, number)]((key, VALUE.encode()))
 
             results[count] = await _load(count, write)
         for channel in channels:

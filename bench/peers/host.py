@@ -172,12 +172,16 @@ class Host:
                     return result
             except (OSError, BenchError) as error:
                 problem = f": {error}"
-            for name, process in self.programs.items():
-                if process.poll() is not None:
-                    last_lines = (self.directory / f"{name}.log").read_text().splitlines()[-1:]
-                    raise BenchError(f"{name} exited: {''.join(last_lines).strip()[-500:]}")
+            self.check_servers()
             time.sleep(POLL_S)
         raise BenchError(f"timed out after {TIMEOUT_S:g} s waiting until {description}{problem}")
+
+    def check_servers(self) -> None:
+        """Raise BenchError if a server has exited."""
+        for name, process in self.programs.items():
+            if process.poll() is not None:
+                last_lines = (self.directory / f"{name}.log").read_text().splitlines()[-1:]
+                raise BenchError(f"{name} exited: {''.join(last_lines).strip()[-500:]}")
 
     def processes(self) -> list[Path]:
         """The directories in /proc of all processes on the host, including those in containers."""

@@ -63,6 +63,7 @@ def _run_row(system: System, row: Row, size: Size) -> Outcome:
     outcome: Outcome
     try:
         outcome = values = row.run(system, size)
+        system.host.check_servers()
         figures = zip(values, row.measures, strict=True)
         summary = ", ".join(f"{report.rounded(value)} {measure.unit}" for value, measure in figures)
     except FAILURES as error:

@@ -102,6 +102,8 @@ def _latency_during_copy(system: System, size: Size) -> tuple[float, ...]:
                 if not copying.stdout.read(1):
                     raise BenchError("the copy did not start")
                 busy.append(p99_ms())
+                if copying.poll() is not None:
+                    raise BenchError("the copy ended before the measurement did")
             # Some systems leave `cat` running after the client disconnects.
             run(*system.exec_command(stdin=False), "sh", "-c", "kill $(pidof cat); true")
     return median(busy), median(busy) / median(quiet)
