@@ -11,7 +11,7 @@ from steersman.types import View
 
 class HeadMetadata(View, frozen=True):
     name: str = ""
-    namespace: str = ""
+    namespace: str | None = None
     # These accept any type, so that an invalid value does not hide the name from the audit log.
     uid: Any = ""
     resource_version: Any = "0"
@@ -19,8 +19,8 @@ class HeadMetadata(View, frozen=True):
 
 
 class Head(View, frozen=True):
-    api_version: str = ""
-    kind: str = ""
+    api_version: str | None = None
+    kind: str | None = None
     metadata: HeadMetadata = HeadMetadata()
 
 

@@ -21,7 +21,7 @@ from control.transport import bridged, metrics
 from steersman.clock import Clock
 from steersman.errors import DETAILS_KEY, ApiError
 
-log = logging.getLogger("control.rpc")
+log = logging.getLogger(__name__)
 
 # A call's metadata: keys in lower case; values are strings or, for keys that end with -bin, bytes.
 Metadata = Sequence[tuple[str, Any]]

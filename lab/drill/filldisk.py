@@ -10,11 +10,11 @@ import hashlib
 from typing import Final
 
 from lab import faults
-from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, POD, database, eventually
 from lab.drill.verdict import Promise
 from lab.topology import Host, LabError, Topology
 from steersman import Client
+from steersman._document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress

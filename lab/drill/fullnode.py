@@ -12,13 +12,13 @@ from typing import Final
 
 from lab import faults, hosts
 from lab.drill import filldisk
-from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, eventually
 from lab.drill.verdict import Promise, Verdict
 from lab.topology import LabError, Topology
 from node.metrics.host import Host
 from node.runtime.oci.cgroups import memory_limit_file
 from steersman import ApiError, Client
+from steersman._document import Document
 from steersman.clock import SystemEntropy
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb

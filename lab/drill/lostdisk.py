@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import Final
 
 from lab import faults
-from lab.drill.applications import Document, stateful_set
+from lab.drill.applications import stateful_set
 from lab.drill.verdict import Promise, Verdict
 from lab.patience import patience
 from lab.topology import LabError, Topology
 from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod

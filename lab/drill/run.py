@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from lab.drill import requests, verdict
-from lab.drill.applications import Document, deployment, pod, service, stateful_set
+from lab.drill.applications import deployment, pod, service, stateful_set
 from lab.drill.drills import DRILLS, Scene
 from lab.drill.hosts import Hosts
 from lab.drill.verdict import Verdict
@@ -16,6 +16,7 @@ from lab.drill.watchers import InstanceCounter, Writer
 from lab.patience import patience
 from lab.topology import LabError
 from steersman import ApiError, Client
+from steersman._document import Document
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb

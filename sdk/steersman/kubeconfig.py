@@ -15,7 +15,7 @@ from typing import Any, Final
 import yaml
 
 from steersman import goyaml
-from steersman._document import Document
+from steersman._document import Document as Document  # noqa: PLC0414 - exported
 from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.texts import read_text

@@ -144,11 +144,12 @@ def _target_of(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
             return registry.find(kind="Pod"), namespace or metadata.namespace or "default", name or metadata.name
         if kind is not None and (kind.kind or kind.resource):
             resource = registry.find(api_version=kind.api_version, kind=kind.kind, name=kind.resource)
-            return resource, namespace or metadata.namespace, name or metadata.name
+            return resource, namespace or metadata.namespace or "", name or metadata.name
         if not hasattr(request, "object"):
             return None
         resource = registry.find(
-            api_version=request.object.api_version or document.api_version, kind=request.object.kind or document.kind
+            api_version=request.object.api_version or document.api_version or "",
+            kind=request.object.kind or document.kind or "",
         )
         return resource, metadata.namespace or namespace or "default", metadata.name or name
     except ApiError:

@@ -59,7 +59,7 @@ class HelmSessions:
         if response.outcome not in DONE or not is_record(response.object.json):
             return
         metadata = head_of(response.object.json).metadata
-        key = (user, metadata.namespace, helmreleases.release_of(metadata.name))
+        key = (user, metadata.namespace or "", helmreleases.release_of(metadata.name))
         pending = response.outcome != pb.WriteResponse.DELETED and helmreleases.is_pending(metadata.labels or {})
         is_open = key in self._open and self._open[key].record == metadata.name
         if is_open and not pending:

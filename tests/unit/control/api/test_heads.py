@@ -1,0 +1,8 @@
+"""The audit log gets an object's name, whatever else the request holds."""
+
+from control.api.heads import head_of
+
+
+def test_null_and_invalid_fields_do_not_hide_the_name():
+    body = b'{"apiVersion": null, "kind": null, "metadata": {"name": "x", "namespace": null, "labels": 3, "uid": []}}'
+    assert head_of(body).metadata.name == "x"
