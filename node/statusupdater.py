@@ -21,7 +21,6 @@ from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from node.pods.host import PodHost
 from steersman.clock import rfc3339
 from steersman_common import podencryption
-from steersman_common.annotations import EVENT_CAUSE, EVENT_FIX
 from steersman_common.nodebalancer import PORTS_IN_USE
 
 log = logging.getLogger(__name__)
@@ -173,7 +172,6 @@ class StatusUpdater:
             return
         self._recorded_reasons[POD_NETWORK_PROBLEM] = reason
         if problem:
-            details = {EVENT_CAUSE: problem.cause, EVENT_FIX: problem.fix}
-            self._host.events.node(POD_NETWORK_PROBLEM, problem.message, warning=True, annotations=details)
+            self._host.events.node(POD_NETWORK_PROBLEM, problem.message, warning=True)
         else:
             self._host.events.node("PodNetworkRecovered", "The pod network works again")

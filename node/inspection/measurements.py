@@ -49,4 +49,5 @@ class Meter:
         server, domains = (dns_ip, DNS_PORT), tuple(searches)
         failed = None if pod.spec.host_network else count_lookups(server, ReportRequest(local.ip, window_s, domains))
         used = None if failed is None else count_lookups(server, ReportRequest(local.ip, age_s, domains, services=True))
-        return PodLoad(containers, failed, self.node(), tuple(used or ()))
+        services = tuple(name for name in used or () if name.endswith(".svc"))  # an older server reports its failures
+        return PodLoad(containers, failed, self.node(), services)

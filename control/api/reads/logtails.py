@@ -12,7 +12,7 @@ from steersman.v1.streams_pb2 import LogsRequest, StreamFrame
 
 LINES: Final = 40  # enough to reach past a stack trace
 LIMIT_BYTES: Final = 64 * 1024
-TIMEOUT_S: Final = 2.0  # short, because `steer why` is useful even without the log
+TIMEOUT_S: Final = 5.0  # a node with failing pods is often busy, and the log is the best evidence
 
 
 async def log_tail(open_stream: OpenStream, namespace: str, log: LogReference) -> list[str] | None:

@@ -6,7 +6,8 @@ Every answer takes the same three steps:
    symptom, or a note. `EXAMINERS` has those of the built-in kinds, and `anything.py` reads the conditions of all others.
    `urls.py` and `clients.py` follow a real request.
 2. Investigate. `evidence.py` completes the most severe explanation, from the related objects (`graph.py`), their history
-   (`timeline.py`), the program's output (`errors.py`) and what the program needs (`dependencies.py`).
+   (`suspects.py`), the settings that the program's errors are about (`mentions.py`) and what the program needs
+   (`dependencies.py`).
 3. Answer. `offers.py` words the result, and decides whether to offer a patch. `overview.py` does so for all objects.
 
 An examiner must not guess, because a wrong cause costs more than "not known".
@@ -45,7 +46,7 @@ from control.insight.why import (
     urls,
     workloads,
 )
-from control.insight.why.explanation import Explanation, Field, Grade, by_severity, label, listed
+from control.insight.why.explanation import Explanation, Field, Grade, by_severity, label, listed, warnings
 from control.insight.why.inspector import Unchecked
 from control.insight.why.offers import answer_of
 from control.insight.why.view import View
@@ -57,6 +58,7 @@ from steersman.clock import rfc3339
 from steersman.types import KubeObject
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ObjectReference
+from steersman.types.meta import PartialObject
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.inspections import Url
@@ -102,10 +104,14 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         results = explanations(view, key, document)
     results[0] = investigated(view, key, results[0])
     notes: list[Finding] = []
+    if results[0].grade <= Grade.WAITING and resource.kind != "Pod":  # a pod's examiner selects its events
+        notes += warnings(view, PartialObject.from_dict(document))
     if results[0].grade >= Grade.NOTE and not results[0].undecided and not client:
         notes += _examined(view, key, document)
     if results[0].grade is Grade.FINE:
         results[0] = evidence.of_healthy(view, key, results[0])
+        if client and results[0].is_symptom and results[0].grade is Grade.NOTE:
+            results[0] = replace(results[0], undecided=True)  # the connection works, but the client's requests may not
     if since:
         results.insert(0, evidence.since(view, key, since))
     notes += _notes(view, resource, document)
@@ -123,9 +129,11 @@ def answer_url(view: View, url: Url, namespace: str) -> Answer:
         api_version=resource.api_version, kind=resource.kind, namespace=metadata["namespace"], name=metadata["name"]
     )
     if document:
-        if steps[0].grade is Grade.WRONG and steps[0].pod is None:
-            path = "spec.tls" if (steps[0].state, resource.kind) == (certificates.INVALID, "Ingress") else "spec.rules"
-            steps[0] = replace(steps[0], fields=(*steps[0].fields, Field(path, resource.kind, reference.name)))
+        if steps[0].grade < Grade.FINE and steps[0].pod is None:
+            paths = ["metadata.annotations"] if steps[0].is_symptom or steps[0].undecided else []
+            paths.append("spec.tls" if steps[0].state == certificates.INVALID else "spec.rules")
+            fields = (Field(path, resource.kind, reference.name) for path in paths)
+            steps[0] = replace(steps[0], fields=(*steps[0].fields, *fields))
         steps[0] = investigated(view, graph.Key(resource, reference.namespace, reference.name), steps[0])
     return _answer(view, reference, str(url), steps, [str(url)])
 

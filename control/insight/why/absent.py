@@ -34,7 +34,7 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
             )
     existing_names = [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
     similar_names = get_close_matches(name, existing_names, 3, 0.6)
-    remedy = f"did you mean {listed(similar_names)}?" if similar_names else ""
+    remedy = f"did you mean {listed(similar_names, 3, 'or')}?" if similar_names else ""
     findings = [Finding(text=f"{resource.plural}{scope}: {listed(existing_names, 10)}")]
     if not similar_names:
         others = [
@@ -45,7 +45,7 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
             and other.categories
             and view.get(f"{other.api_version}/{other.kind}", namespace, name) is not None
         ]
-        remedy = f"did you mean {listed(others)}?" if others else ""
+        remedy = f"did you mean {listed(others, 3, 'or')}?" if others else ""
     if not remedy:
         findings.append(
             Finding(text="it is not in the history: it was never created, or was deleted before the history begins")

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Final
 
 from control.insight.why import capacity, trashed
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, warnings, wrong
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, symptom, warnings, wrong
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, node_of
+from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, node_of
 from steersman_common.references import claim_names
 from steersman_common.volumedata import RESTORING
 
@@ -148,100 +148,43 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             findings=_users(view, claim),
         )
     elif reason := of_named_volume(view, claim):
-        yield Explanation(
-            grade=Grade.WRONG, state=STATE, cause=reason[0], remedy=reason[1], findings=warnings(view, claim)
-        )
+        yield wrong(STATE, reason[0], reason[1])
     else:
-        yield _unbound(view, claim)
+        unbound = _unbound(view, claim)
+        yield replace(unbound, fields=unbound.fields or needs(claim.name), findings=warnings(view, claim))
+
+
+def needs(claim: str) -> tuple[Field, ...]:
+    """The fields that decide which volume a claim gets."""
+    names = ("dataSource", "selector", "resources", "accessModes", "volumeMode", "storageClassName")
+    return tuple(Field(f"spec.{name}", PersistentVolumeClaim.KIND, claim) for name in names)
 
 
 def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
-    name = claim.spec.storage_class_name
-    subject = f"PersistentVolumeClaim {claim.name}"
-    notes = warnings(view, claim)
-    if not name or not _is_provisioned(view, name):
-        nearest = _nearest_volume(view, claim)
-        if nearest is not None:
-            return replace(nearest, findings=notes)
-    storage_class = view.get(StorageClass, "", name) if name else None
-    if name and storage_class is None and view.is_missing(StorageClass, "", name):
-        classes = [existing.name for existing in view.list(StorageClass)]
-        return Explanation(
-            grade=Grade.WRONG,
-            state=STATE,
-            cause=f"{subject} uses StorageClass {name}, which does not exist",
-            fields=(Field("spec.storageClassName", claim.KIND, claim.name),),
-            remedy=f"create that class, or delete the claim and recreate it with an existing class ({listed(classes)}), "
-            "because a claim's class cannot be changed"
-            if classes
-            else "create the class, or a matching PersistentVolume",
-            findings=notes,
-        )
-    if storage_class is not None and storage_class.volume_binding_mode == WAIT:
-        users = [pod.name for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod)]
-        if not users:
-            return Explanation(
-                grade=Grade.WAITING,
-                state=STATE,
-                cause=f"{subject} waits for its first consumer, and no pod uses it yet",
-                remedy="this is normal: create a pod that uses the claim",
-                findings=notes,
-            )
-    if name and storage_class is None:
-        return _of_hidden_class(view, claim, notes)
-    if storage_class is None or storage_class.provisioner == NO_PROVISIONER:
-        return Explanation(
-            grade=Grade.WRONG,
-            state=STATE,
-            cause=f"no available PersistentVolume matches {subject}, and no provisioner creates one",
-            remedy="create a matching volume, or use a StorageClass with a provisioner",
-            findings=notes,
-        )
+    name, subject = claim.spec.storage_class_name or "", f"PersistentVolumeClaim {claim.name}"
+    storage_class = view.get(StorageClass, "", name)
+    is_static = storage_class.provisioner == NO_PROVISIONER if storage_class else not name
+    if (is_static or storage_class is None) and (nearest := _nearest_volume(view, claim)):
+        return nearest
+    if name and view.is_missing(StorageClass, "", name):
+        classes = listed(existing.name for existing in view.list(StorageClass))
+        remedy = f"create that class, or delete the claim and recreate it with an existing class ({classes})"
+        cause = f"{subject} uses StorageClass {name}, which does not exist"
+        return wrong(STATE, cause, remedy, Field("spec.storageClassName", claim.KIND, claim.name))
+    is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
+    if storage_class is not None and storage_class.volume_binding_mode == WAIT and not is_used:
+        cause = f"{subject} waits for its first consumer, and no pod uses it yet"
+        remedy = "this is normal: create a pod that uses the claim"
+        return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy=remedy)
+    if is_static:
+        cause = f"no available PersistentVolume matches {subject}, and no provisioner creates one"
+        return wrong(STATE, cause, "create a matching volume, or use a StorageClass with a provisioner")
     events = reversed(view.events(claim.uid, claim.namespace))
     if failed := next((event for event in events if event.reason == "ProvisioningFailed"), None):
-        subject += (
-            f" (accessModes {listed(claim.spec.access_modes)}, storage {claim.spec.resources.requests.get('storage')})"
-        )
-        return Explanation(
-            grade=Grade.WRONG,
-            state=STATE,
-            cause=f"provisioning failed for {subject}: {failed.message}",
-            remedy=f"fix the claim or StorageClass {name}",
-            findings=notes,
-        )
-    provisioner = "the cluster" if storage_class.provisioner == PROVISIONER else storage_class.provisioner
-    return Explanation(
-        grade=Grade.WAITING,
-        state=STATE,
-        cause=f"{provisioner} has not provisioned a volume for {subject} yet",
-        remedy=""
-        if storage_class.provisioner == PROVISIONER
-        else f"if this persists, check that the driver {provisioner} is running",
-        findings=notes,
-    )
-
-
-def _of_hidden_class(view: View, claim: PersistentVolumeClaim, notes: tuple[Finding, ...]) -> Explanation:
-    """Explain an unbound claim from its events, for a user who may not read its StorageClass."""
-    reason = notes[0].text if notes else f"you may not read its StorageClass {claim.spec.storage_class_name}"
-    remedy: Remedy = advise(
-        "ask an administrator to check the claim", "steer why pvc/{}", claim.name, namespace=claim.namespace
-    )
-    is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
-    if not (notes or is_used):
-        remedy = reworded(remedy, "create a pod that uses the claim, because many classes wait for one. Otherwise {}")
-    return Explanation(
-        grade=Grade.WRONG if notes else Grade.WAITING,
-        state=STATE,
-        cause=f"PersistentVolumeClaim {claim.name} has no volume yet ({reason})",
-        remedy=remedy,
-        findings=notes,
-    )
-
-
-def _is_provisioned(view: View, name: str) -> bool:
-    storage_class = view.get(StorageClass, "", name)
-    return storage_class is not None and storage_class.provisioner != NO_PROVISIONER
+        return wrong(STATE, failed.message, f"fix {subject} or StorageClass {name}")
+    driver = storage_class.provisioner if storage_class else f"of StorageClass {name}"
+    remedy = f"if a pod uses it and this persists, ask an administrator to check the provisioner {driver}"
+    return replace(symptom(STATE, f"{subject} has no volume yet", remedy), grade=Grade.WAITING)
 
 
 def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
@@ -282,7 +225,7 @@ def _users(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
     return (Finding(text=f"used by {listed(users)}" if users else "no pod uses it"),)
 
 
-def examine_volume(view: View, volume: PersistentVolume) -> Iterator[Explanation]:
+def examine_volume(_view: View, volume: PersistentVolume) -> Iterator[Explanation]:
     """Explain the phase of a PersistentVolume."""
     claim_ref = volume.spec.claim_ref
     claim = f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else ""
@@ -296,17 +239,12 @@ def examine_volume(view: View, volume: PersistentVolume) -> Iterator[Explanation
                     f"{volume.spec.persistent_volume_reclaim_policy}"
                 ),
                 remedy="delete it, or remove spec.claimRef so that another claim can bind to it",
-                findings=warnings(view, volume),
             )
         case "Bound":
             yield Explanation(grade=Grade.FINE, state=f"is bound to claim {claim}")
         case "Failed":
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="failed",
-                cause="it could not be reclaimed",
-                remedy=advise("read its events", "steer describe pv {}", volume.name),
-                findings=warnings(view, volume),
+            yield symptom(
+                "failed", "it could not be reclaimed", advise("read its events", "steer describe pv {}", volume.name)
             )
         case _:
             yield Explanation(grade=Grade.FINE, state="is available and not bound to a claim")

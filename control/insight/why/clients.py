@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from control.insight.why import connections, listeners, podnetwork, resolution, services
-from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several, wrong
-from control.insight.why.fixes import advise, fix_spec
+from control.insight.why import connections, hazards, listeners, podnetwork, resolution, services
+from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several, symptom, wrong
+from control.insight.why.fixes import advise
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -82,13 +82,12 @@ class _Connection:
         elif pods := services.endpoints(view, service):
             self.steps.append(Finding(text=f"endpoints: {listed(pod.name for pod in pods)}"))
         else:
-            yield services.without_endpoints(view, service).behind(self._unreachable())
+            idle = services.without_endpoints(view, service).behind(self._unreachable())
+            yield replace(idle, grade=Grade.WRONG) if idle.grade is Grade.NOTE else idle  # this client needs it
             return
-        if pods and service.spec.internal_traffic_policy == "Local" and not service.headless:
-            pods = [pod for pod in pods if pod.spec.node_name == self._client.spec.node_name]
-            if not pods:
-                yield self._no_local_endpoint()
-                return
+        if pods and not (pods := services.usable_from(service, self._client, pods)):
+            yield services.no_local_endpoint(service, self._client).behind(self._unreachable())
+            return
         families = families_of(service)
         for family in families:
             failures = list(self._over(family, pods))
@@ -98,6 +97,8 @@ class _Connection:
             )
             if failures:
                 break
+        if untranslated := hazards.headless_port(service, pods):
+            yield replace(untranslated, undecided=True)
         if len(service.spec.ports) > listeners.MAX_PORTS:
             self._skip("the other ports", Unchecked(f"only the first {listeners.MAX_PORTS} are tried"))
 
@@ -200,7 +201,7 @@ class _Connection:
         attempt = f"a connection to port {number} of pod {pod.name} fails ({outcome})"
         if outcome is Outcome.REFUSED:  # the packets arrived, because a NetworkPolicy would drop them silently
             return (
-                wrong("", attempt, "check that it listens" + (" on ::" if ":" in pod.status.pod_ip else ""))
+                symptom("", attempt, "check that it listens" + (" on ::" if ":" in pod.status.pod_ip else ""))
                 if listens
                 else None
             )
@@ -222,22 +223,11 @@ class _Connection:
         attempt = f"a connection to {host_port(self._service.spec.cluster_ip, port.port)} fails ({outcome})"
         if not pods_answer:
             cause = f"{attempt}, and you may not read the pods and policies behind it"
-            return wrong(self._unreachable(port), cause, "ask the Service's owner to check it")
+            return symptom(self._unreachable(port), cause, "ask the Service's owner to check it")
         return wrong(
             self._unreachable(port),
             f"the Service's rules on node {node} do not work: {attempt}, although its pods accept connections",
             advise("if the Service did not change just now, check the node", "steer why node/{}", node),
-        )
-
-    def _no_local_endpoint(self) -> Explanation:
-        return wrong(
-            self._unreachable(),
-            f"its internalTrafficPolicy is Local, and node {self._client.spec.node_name} runs none of its ready pods",
-            fix_spec(
-                "set internalTrafficPolicy to Cluster, or run a pod there",
-                self._service,
-                internalTrafficPolicy="Cluster",
-            ),
         )
 
     def _unreachable(self, port: ServicePort | None = None) -> str:

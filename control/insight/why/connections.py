@@ -16,7 +16,6 @@ from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
 from steersman_common import ingressproxy
 from steersman_common import networkpolicies as rules
-from steersman_common.ipfamilies import family_of
 
 UNREACHABLE = "is unreachable"
 
@@ -39,17 +38,15 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
                 cause=f"NetworkPolicy {names} blocks all traffic to port {number} of its pods",
                 remedy="allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it",
                 if_needed=True,
-                fields=tuple(
-                    Field("spec.ingress", "NetworkPolicy", policy.key.partition("/")[2]) for policy in policies
-                ),
+                fields=tuple(field for policy in policies for field in _fields(policy, rules.INGRESS, "ports")),
             )
         elif all(rule.peers is not None for rule in allowing_rules):
-            peers = listed(_describe_peer(peer) for rule in allowing_rules for peer in rule.peers or ())
             yield Explanation(
                 grade=Grade.PAST,
                 state="is reachable only for some clients",
-                cause=f"NetworkPolicy {names} allows only {peers} to reach port {number} of its pods",
+                cause=f"NetworkPolicy {names} limits who may reach port {number} of its pods",
                 remedy="check a specific client with --from pod/NAME",
+                fields=tuple(_fields(policies[0], rules.INGRESS, "from")[:-1]),
             )
 
 
@@ -70,6 +67,7 @@ def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Exp
                 "is served only at the nodes that run its pods",
                 f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
                 "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
+                Field("spec.ingress", "NetworkPolicy", name),
             )
 
 
@@ -106,15 +104,19 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
     namespace, _, name = decision.policy.partition("/")
     side = "outgoing" if decision.direction == rules.EGRESS else "incoming"
     cause = f"NetworkPolicy {name} {'probably ' if doubts else ''}blocks the {side} connections to port {port}"
-    policy = view.get(NetworkPolicy, namespace, name)
-    family, blocks = family_of(server.status.pod_ip), _ip_blocks(policy, decision.direction) if policy else []
-    if blocks and not family.select(blocks):
-        cause += f", and its ipBlocks have no {family.name} range"
+    policy = next(policy for policy in policies if policy.key == decision.policy)
+    peer, peers = (server, "to") if decision.direction == rules.EGRESS else (client, "from")
+    is_open = any(rules.opens(rule, protocol, port, destination) for rule in policy.rules[decision.direction])
+    fields = _fields(policy, decision.direction, peers if is_open else "ports")
+    if is_open and peer.namespace == namespace:
+        wanted = {key: value for group in policy.groups for key, value in group.pods.equalities().items()}
+        fields[-1:] = Field.labels("Pod", peer.name, wanted)
     denial = Explanation(
         grade=Grade.WRONG,
         state=UNREACHABLE,
         cause=cause,
-        fields=(Field(f"spec.{decision.direction.lower()}", "NetworkPolicy", name),),
+        is_symptom=bool(doubts),
+        fields=tuple(fields) if namespace == server.namespace else (),
         remedy=Fix(f"add a rule to spec.{decision.direction.lower()}", f"networkpolicy/{name}", namespace=namespace),
         findings=tuple(
             Finding(text=text) for text in (f"pod {client.name} to pod {server.name}: {decision}", *doubts[:1])
@@ -146,13 +148,18 @@ def _labels_of(view: View, namespace: str) -> Mapping[str, str]:
     return stored.metadata.labels if stored is not None else {"kubernetes.io/metadata.name": namespace}
 
 
-def _ip_blocks(policy: NetworkPolicy, direction: str) -> list[str]:
-    """The ranges that a policy's rules for one direction name."""
-    if direction == rules.EGRESS:
-        peers = [peer for rule in policy.spec.egress for peer in rule.to]
-    else:
-        peers = [peer for rule in policy.spec.ingress for peer in rule.from_]
-    return [peer.ip_block.cidr for peer in peers if peer.ip_block]
+def _fields(policy: rules.ParsedNetworkPolicy, direction: str, part: str) -> list[Field]:
+    """The part of a policy's rules that does not match, and the fields by which the policy applies."""
+    name, side = policy.key.partition("/")[2], f"spec.{direction.lower()}"
+    paths = [f"{side}[{index}].{part}" for index in range(len(policy.rules[direction]))] or [side, "spec.policyTypes"]
+    return [Field(path, "NetworkPolicy", name, if_unset=True) for path in (*paths[:2], "spec.podSelector")]
+
+
+def egress_limits(view: View, pod: Pod) -> Iterator[Field]:
+    """Yield the rules that limit a pod's outgoing connections."""
+    for policy in _policies(view, pod.namespace):
+        if rules.EGRESS in policy.rules and policy.subjects.pods.matches(pod.metadata.labels):
+            yield Field("spec.egress", "NetworkPolicy", policy.key.partition("/")[2], if_unset=True)
 
 
 def _party(pod: Pod) -> rules.Party:
@@ -162,12 +169,3 @@ def _party(pod: Pod) -> rules.Party:
             if port.name:
                 ports.setdefault((port.protocol, port.name), []).append(port.container_port)
     return rules.Party(pod.status.pod_ip, pod.name, pod.namespace, pod.metadata.labels, ports)
-
-
-def _describe_peer(peer: rules.Group | rules.Block) -> str:
-    if isinstance(peer, rules.Block):
-        return f"addresses in {peer.cidr}"
-    pods = f"pods with {peer.pods}" if peer.pods else "pods"
-    if peer.namespace:
-        return f"{pods} in namespace {peer.namespace}"
-    return f"{pods} in namespaces with {peer.namespaces}" if peer.namespaces else f"{pods} in any namespace"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from difflib import get_close_matches
@@ -29,6 +30,7 @@ PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
+DISK_ERROR: Final = re.compile("space|full|ENOSPC|read-only|quota", re.IGNORECASE)
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
 REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
@@ -204,7 +206,10 @@ class _Container:
         elif absent := missing.of_pod(self.view, self.pod, self.workload, message):
             return absent.behind("cannot start", quote)
         else:
-            cause, fix = f"{self.title} can't be started: {message or reason}", Fix("fix that error", self.workload)
+            cause, fix = (
+                f"{self.title} can't be started: {_runtime_error(message) or reason}",
+                Fix("fix that error", self.workload),
+            )
             return replace(wrong("cannot start", cause, fix), error=message, findings=(quote,))
         return wrong("", cause, remedy, *fields).behind("cannot start", quote, *self._recent_warnings(2))
 
@@ -252,15 +257,18 @@ class _Container:
         findings = [Finding(text=f"{text}: {message.strip()}" if message else text, time=ended.finished_at or "")]
         if self.status.restart_count:
             findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
-        previous = ended is not self.status.state.terminated
-        log = LogReference(pod=self.pod.name, container=self.container.name, previous=previous)
+        log = self._log_of(ended)
         explanation = self._exit(ended, message.strip(), log).behind(state, *findings, *self._recent_warnings(2))
         return replace(explanation, grade=max(grade, explanation.grade), log=log)
 
+    def _log_of(self, run: ContainerStateTerminated) -> LogReference:
+        return LogReference(
+            pod=self.pod.name, container=self.container.name, previous=run is not self.status.state.terminated
+        )
+
     def _exit(self, ended: ContainerStateTerminated, message: str, log: LogReference) -> Explanation:
-        code, command = ended.exit_code, self._fields("command", "args")
-        if code == 127:  # the program was not found
-            command += self._fields("image")
+        code, command = ended.exit_code, self._fields("command", "args", "image")
+        command[0] = command[0]._replace(if_unset=True)
         if ended.reason == "OOMKilled":
             return self._out_of_memory(self.title)
         if reboot := self._interruption(ended):
@@ -272,7 +280,7 @@ class _Container:
             return wrong("", hook.message, Fix("change the hook", self.workload), *self._fields("lifecycle.postStart"))
         if ended.reason == "StartError":
             error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
-            fields = self._fields("command", "image") if "exec" in error else []
+            fields = command if "exec" in error else self._fields("resources.limits", "workingDir", "securityContext")
             return replace(wrong("", f"{self.title} can't be started: {error}", fix, *fields), error=error)
         observed = f"{self.title} " + (
             f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
@@ -280,12 +288,14 @@ class _Container:
         if code == 0:
             text = "use a command that keeps running, or a Job if it is meant to finish"
             return note("", observed, text) if self._is_cycle(ended) else symptom("", observed, text, *command)
+        lines = self.view.read_log(self.pod.namespace, log) or ()
         if code < 126 and (shortage := self._full_claim()):  # higher codes come from a shell or a signal
-            return wrong("", f"{observed}, and {shortage.cause}", shortage.remedy)
-        lines = self.view.read_log(self.pod.namespace, log) if self.pod.spec.host_network else None
-        taken = listeners.dns_port_conflict(self.view, self.pod, self.container, lines or ())
+            is_confirmed = any(DISK_ERROR.search(line) for line in lines)
+            return (wrong if is_confirmed else symptom)("", f"{observed}, and {shortage.cause}", shortage.remedy)
+        taken = listeners.dns_port_conflict(self.view, self.pod, self.container, lines)
         if taken := taken or (None if code in SIGNALS else listeners.taken_port(self.view, self.pod, self.container)):
-            return wrong("", f"{observed}, and {taken.text}", taken.remedy, *self._fields("ports"))
+            explain = wrong if any(listeners.BIND_ERROR.search(line) for line in lines) else symptom
+            return explain("", f"{observed}, and {taken.text}", taken.remedy, *self._fields("ports"))
         template = "steer logs {} -c {} --previous" if log.previous else "steer logs {} -c {}"
         remedy = advise("read the whole log", template, log.pod, log.container, namespace=self.pod.namespace)
         observed += f" and the message {errors.quoted(message.splitlines()[-1])}" if message else ""
@@ -307,6 +317,10 @@ class _Container:
         start_age_s = self.view.seconds_since(ended.started_at) if ended is not None else 0
         if kill is None or 0 < start_age_s < self.view.seconds_since(kill.last_timestamp) - EVENT_DELAY_S:
             return None  # no probe killed it, or the event is about an earlier run
+        if ended is not None and ended.exit_code not in (0, *STOP_CODES):
+            lines = self.view.read_log(self.pod.namespace, self._log_of(ended))
+            if errors.last_errors(lines or ()):
+                return None  # it has failed by itself
         kind = "startup" if "startup" in kill.message else "liveness"
         # The next run's first probes may fail too, only because it is still starting.
         earlier = [event for event in self.events if (event.last_timestamp or "") <= (kill.last_timestamp or "")]
@@ -315,12 +329,12 @@ class _Container:
 
     # --- containers that run but are not ready ---
 
-    def not_ready(self) -> Explanation:
+    def not_ready(self) -> Explanation | None:
         started = self.status.started is UNSET or self.status.started
         kind = "readiness" if started else "startup"
         probe = probes.probe_of(self.container, kind)
         if probe is None:
-            return Explanation(grade=Grade.WAITING, state="is not ready yet", findings=self._recent_warnings(2))
+            return None
         failure = self._failed_probe(kind).behind("is not ready", *self._recent_warnings(3))
         if self.running_s < probes.allowed_s(probe):
             remedy = reworded(failure.remedy, "wait for the application to start, or {}")
@@ -338,7 +352,8 @@ class _Container:
 
 def _runtime_error(message: str) -> str:
     """Extract the actual error from a runtime's long message."""
-    return message.strip().rpartition("runc create failed: ")[2].rpartition("process: ")[2].strip() or message
+    error = message.strip().rpartition("runc create failed: ")[2].rpartition("process: ")[2].rpartition("init: ")[2]
+    return re.sub(r"/(?:run/containerd|var/lib/steersman)/[^\s\"]*", "…", error).removesuffix(": unknown") or message
 
 
 def _short_image(name: str) -> str:

@@ -48,7 +48,7 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
         None,
     )
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
-        cause = _preemption(view, last_version["metadata"]) or DISRUPTIONS[disruption["reason"]]
+        cause = DISRUPTIONS[disruption["reason"]]
     root_cause = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
     if not cause and root_cause is not None and root_cause is not finding:
@@ -62,19 +62,6 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))
     return Explanation(grade=Grade.PAST, state=state, cause=cause, remedy=remedy, findings=tuple(findings))
-
-
-def _preemption(view: View, victim: Document) -> str:
-    """Which pod preempted a pod, if the caller may see it. The scheduler's event has only its UID."""
-    events = view.events(victim["uid"], victim["namespace"])
-    message = next((event.message for event in events if event.reason == "Preempted"), "")
-    for pod in (view.list(Pod) or view.list(Pod, victim["namespace"])) if message else ():
-        if f" {pod.uid} " in message:
-            namespace_note = "" if pod.namespace == victim["namespace"] else f" of namespace {pod.namespace}"
-            return (
-                f"it was preempted by pod {pod.name}{namespace_note}, which has the higher priority {pod.spec.priority}"
-            )
-    return ""
 
 
 def _is_owned(last_version: Document) -> bool:

@@ -1,4 +1,4 @@
-"""Checks what a failing program needs: the Services that its errors or its settings name, its rights, and its values."""
+"""Checks what a failing program needs: the Services that it names or looks up, its rights, and its values."""
 
 from __future__ import annotations
 
@@ -7,7 +7,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import configuration, connections, errors, graph, permissions, pods, services, spelling
+from control.insight.why import (
+    configuration,
+    connections,
+    errors,
+    graph,
+    mentions,
+    permissions,
+    pods,
+    services,
+    spelling,
+)
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, wrong
 from control.insight.why.fixes import Fix, fix_spec, in_namespace
 from control.insight.why.listeners import selects, target_port
@@ -24,7 +34,8 @@ _UNRESOLVED: Final = re.compile(
     r"['\"]?(?P<host>[a-z0-9][a-z0-9.-]*[a-z0-9])",
     re.IGNORECASE,
 )
-_CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|reach|waiting for", re.IGNORECASE)
+_CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|reach|waiting for|^terminated$", re.IGNORECASE)
+_REPLY: Final = re.compile(r"\b[45]0\d\b|auth|password|login", re.IGNORECASE)  # a server has refused a request
 
 
 def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
@@ -39,23 +50,46 @@ def confirmed(view: View, pod: Pod, error: str) -> Iterator[Explanation]:
         named = dict(graph.services_in(view, pod.namespace, " ".join((*by_address, error))))
         addresses = {address: field for address, field in _addresses(view, pod).items() if address[0] in named}
         yield from _unreachable(view, pod, addresses or dict.fromkeys(named.items()))
-    if reason := permissions.logged_denial(view, pod, error):
-        yield wrong("", *reason, Field("serviceAccountName"))
+    if denial := permissions.logged_denial(view, pod, error):
+        yield denial
     yield from (wrong("", *reason) for reason in configuration.mistakes(view, pod, error) if error)
 
 
 def suspected(view: View, pod: Pod) -> Iterator[Explanation]:
-    """Yield the faults of the Services that a pod's settings name. The pod may not need them."""
+    """Yield the faults of the Services that a pod uses. It may work without them."""
     return _unreachable(view, pod, _addresses(view, pod))
 
 
+def other_end(view: View, pod: Pod, error: str) -> list[Field]:
+    """Return the settings outside a pod that bear on a failed request: those of the server, or of the way to it."""
+    fields: list[Field] = []
+    for (_, namespace, name), _ in list(_addresses(view, pod))[:MAX_SERVICES]:
+        service = view.get(Service, namespace, name)
+        if service is None or namespace != pod.namespace or selects(service, pod):
+            continue
+        if _REPLY.search(error):
+            for server in services.endpoints(view, service)[:1] if service.spec.selector else ():
+                found = mentions.mentioned(view, server, error, server.spec.containers[0].name)[:2]
+                fields += (field if field.kind else Field(f"spec.{field.path}", "Pod", server.name) for field in found)
+        elif _CONNECTION.search(error) or _UNRESOLVED.search(error):
+            paths = ["externalName", "clusterIP" if service.headless else "", "ports"]
+            fields += (Field(f"spec.{path}", "Service", name) for path in paths)
+    return [*connections.egress_limits(view, pod), *fields] if _CONNECTION.search(error) else fields
+
+
 def _addresses(view: View, pod: Pod) -> dict[tuple[graph.Key, str], Field | None]:
-    return {
+    """Return the Services and ports in a pod's settings, each with its field, and the Services that it has looked up."""
+    addresses: dict[tuple[graph.Key, str], Field | None] = {
         (service, "" if field.kind == "Secret" else port): field  # an answer may show the port
-        for field, value in graph.limited(errors.inputs(view, pod))
+        for field, value in graph.limited(mentions.inputs(view, pod))
         if graph.is_program_input(field.path)
         for service, port in graph.services_in(view, pod.namespace, str(value))
     }
+    if view.nodes.may_exec(pod) and isinstance(load := view.nodes.pod_loads([pod])[0], PodLoad):
+        configured = {service for service, _ in addresses}
+        looked_up = graph.services_in(view, pod.namespace, " ".join((*load.services, *(load.failed_lookups or ()))))
+        addresses |= {address: None for address in looked_up if address[0] not in configured}
+    return addresses
 
 
 def _unreachable(view: View, pod: Pod, addresses: dict[tuple[graph.Key, str], Field | None]) -> Iterator[Explanation]:
@@ -64,8 +98,11 @@ def _unreachable(view: View, pod: Pod, addresses: dict[tuple[graph.Key, str], Fi
         if service is not None and selects(service, pod):
             continue  # its fault is a consequence
         problem = services.backend_problem(view, namespace, name, "" if service and service.headless else port)
-        if problem := problem or (_denial(view, pod, service, port) if service else None):
-            fields = (*problem.fields, field) if field and not problem.pod else problem.fields
+        if service is not None and service.spec.selector:
+            problem = problem or _denial(view, pod, service, port) or _restarting(view, service)
+        if problem is not None:
+            is_address = service is None or Field("spec.ports", "Service", name) in problem.fields
+            fields = (*problem.fields, field) if field and is_address else problem.fields
             is_named = problem.cause.startswith(f"Service {name}")
             yield replace(
                 problem,
@@ -76,11 +113,20 @@ def _unreachable(view: View, pod: Pod, addresses: dict[tuple[graph.Key, str], Fi
             )
 
 
+def _restarting(view: View, service: Service) -> Explanation | None:
+    """Explain a server that is ready only between its crashes."""
+    problem = pods.worst_of_ready(view, services.endpoints(view, service), "")
+    return problem if problem and problem.grade is Grade.WRONG else None
+
+
 def _denial(view: View, client: Pod, service: Service, number: str) -> Explanation | None:
-    """Explain a NetworkPolicy that blocks this port or, without a number, every port."""
+    """Explain a traffic policy or a NetworkPolicy that blocks this port or, without a number, every port."""
+    servers = services.endpoints(view, service) if client.status.pod_ip else []
+    if servers and not services.usable_from(service, client, servers):
+        return services.no_local_endpoint(service, client)
     denials = [
         connections.between(view, client, server, port.protocol, target_port(server, port)).denial
-        for server in (services.endpoints(view, service)[:1] if service.spec.selector and client.status.pod_ip else ())
+        for server in servers[:1]
         for port in service.spec.ports
         if number in ("", str(port.port))
     ]
@@ -118,13 +164,8 @@ def _unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
     )
     if place and view.get(Service, *place) and pod.spec.dns_policy not in (policy, "ClusterFirstWithHostNet", "None"):
         fix = Fix(f"set dnsPolicy to {policy}", pods.workload_of(view, pod), {"dnsPolicy": policy}, pod)
-        return wrong(
-            "",
-            "the pod uses its node's DNS servers, which know no Services",
-            fix,
-            Field("dnsPolicy"),
-            Field("hostNetwork"),
-        )
+        cause = "the pod uses its node's DNS servers, which know no Services"
+        return wrong("", cause, fix, Field("dnsPolicy", if_unset=True), Field("hostNetwork"))
     if place is None or not view.is_missing(Service, *place):
         return None
     namespace, name = place

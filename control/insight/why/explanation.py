@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Any, NamedTuple
@@ -12,6 +12,7 @@ from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
 from steersman.types import Event, KubeObject, Pod
 from steersman.types.core import Container
+from steersman_common.changes import walk
 
 
 class Grade(IntEnum):
@@ -26,15 +27,24 @@ class Grade(IntEnum):
 
 
 class Field(NamedTuple):
-    """A field of an object. Without a kind, the path is relative to the spec of the failing pod."""
+    """A field of an object. Without a kind, the path is relative to the spec of the failing pod.
+
+    A field that is not set is shown only with `if_unset`.
+    """
 
     path: str
     kind: str = ""
     name: str = ""
+    if_unset: bool = False
 
     @classmethod
     def of(cls, pod: Pod, container: Container, path: str) -> Field:
         return cls(f"{'containers' if container in pod.spec.containers else 'initContainers'}[{container.name}].{path}")
+
+    @classmethod
+    def labels(cls, kind: str, name: str, selector: Mapping[str, str]) -> list[Field]:
+        """The labels of an object that a selector asks for."""
+        return [cls(path, kind, name, if_unset=True) for path, _ in walk(selector, "metadata.labels")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,7 +133,7 @@ def several(count: int, noun: str) -> str:
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
-def listed(names: Iterable[str], limit: int = 3) -> str:
+def listed(names: Iterable[str], limit: int = 3, conjunction: str = "and") -> str:
     """Join up to `limit` names, and count the rest.
 
     >>> listed(["a", "b"]), listed("abcde")
@@ -132,7 +142,7 @@ def listed(names: Iterable[str], limit: int = 3) -> str:
     items = list(names)
     if len(items) > limit:
         return f"{', '.join(items[:limit])} and {len(items) - limit} more"
-    return " and ".join(filter(None, (", ".join(items[:-1]), items[-1]))) if items else "none"
+    return f" {conjunction} ".join(filter(None, (", ".join(items[:-1]), items[-1]))) if items else "none"
 
 
 def finding_of(event: Event) -> Finding:

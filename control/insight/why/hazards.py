@@ -26,6 +26,7 @@ from steersman_common.references import claim_name, claim_names
 
 IGNORE: Final = "steersman.io/why-ignore"  # an annotation with the names of hazards, separated by commas
 HARMFUL: Final = ("cpu-throttled", "memory-stall", "node-memory-stall", "conntrack-full", "flapping-readiness")
+OF_BUSY_NODES: Final = ("cpu-stall", "disk-stall")  # too common to be evidence for a failure
 WRONG_VALUE: Final = "may have a wrong setting"
 THROTTLED_SHARE: Final = 0.25  # of the CPU periods, as in the common alert CPUThrottlingHigh
 MIN_THROTTLED_PERIODS: Final = 50  # a period is 100 ms; an idle container's probes cause fewer throttled periods
@@ -169,10 +170,8 @@ def _of_service(view: View, service: Service) -> Iterator[Explanation]:
         cause = f"its externalName {spec.external_name} is an IP address, which DNS treats as a host name"
         fix = fix_spec("use a host name, or the type ClusterIP with an EndpointSlice", service)
         yield replace(wrong("does not resolve", cause, fix), rule="external-name-address", if_needed=True)
-    ports = [(port.port, target_port(pod, port)) for pod in backends[:1] for port in spec.ports]
-    if service.headless and ports and not any(target in (0, port) for port, target in ports):
-        cause = f"it is headless, so nothing translates its port {ports[0][0]} to the pods' port {ports[0][1]}"
-        yield _hazard("headless-port", "is not reachable on its own port", cause, f"connect to port {ports[0][1]}")
+    if untranslated := headless_port(service, backends):
+        yield untranslated
     for key in ("app.kubernetes.io/instance", "release"):
         release, releases = service.metadata.labels.get(key), {pod.metadata.labels.get(key, "") for pod in backends}
         if release in releases and (others := sorted(releases - {release, ""})):
@@ -185,3 +184,11 @@ def _of_service(view: View, service: Service) -> Iterator[Explanation]:
         text = "set the policy to Cluster, unless the pods need their clients' addresses"
         fix = fix_spec(text, service, externalTrafficPolicy="Cluster")
         yield _hazard("local-node-port", "is reachable only at some nodes", cause, fix)
+
+
+def headless_port(service: Service, backends: Sequence[Pod]) -> Explanation | None:
+    ports = [(port.port, target_port(pod, port)) for pod in backends[:1] for port in service.spec.ports]
+    if not (service.headless and ports) or any(target in (0, port) for port, target in ports):
+        return None
+    cause = f"it is headless (clusterIP: None), so nothing translates its port {ports[0][0]} to the pods' port {ports[0][1]}"
+    return _hazard("headless-port", "is not reachable on its own port", cause, f"connect to port {ports[0][1]}")

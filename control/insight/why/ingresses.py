@@ -83,7 +83,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     ]
     obj = PartialObject.from_dict(ingress)
     if is_builtin and not addresses:
-        yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, obj))
+        yield Explanation(grade=Grade.WAITING, state="has no address yet")
     route_name = f"ingress/{namespace}/{name}"
     request_faults, tried = requests.of_object(
         view, route_name, [(url, "") for url in _urls(spec, metadata)] if is_builtin else (), send=not faults

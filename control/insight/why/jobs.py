@@ -67,12 +67,16 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
                 grade=Grade.WRONG,
                 state=failed_state,
                 cause=failed.message,
+                is_symptom=True,
                 remedy=advise("read its events", "steer describe job {}", job.name, namespace=job.namespace),
                 findings=(finding,),
             )
         return
     if job.spec.suspend:
         yield _suspended(job, "is not running")
+        return
+    if job.spec.parallelism == 0:
+        yield note(state, "its parallelism is 0", "raise it", Field("spec.parallelism", job.KIND, job.name))
         return
     refused = workloads.refusal(view, job, state)
     if refused is not None and (refused.grade is Grade.WRONG or problem is None):
@@ -88,6 +92,11 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
             grade=Grade.WAITING,
             state=state,
             cause=f"it is still running, with {several(status.active, 'active pod')}, after {since}",
+            is_symptom=True,
+            fields=(
+                Field("spec.completions", job.KIND, job.name),
+                *(Field.of(pod, pod.spec.containers[0], path) for pod in job_pods[:1] for path in ("command", "args")),
+            ),
         )
 
 
@@ -136,16 +145,20 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
     next_run = f"next run at {rfc3339(next_time)}"
     due = Finding(text=f"schedule {spec.schedule} ({spec.time_zone or 'UTC'}): {next_run}")
     jobs = [job for job in view.list(Job, cron_job.namespace) if _is_owned_by(job, cron_job)]
-    newest = max(jobs, key=lambda job: job.metadata.creation_timestamp, default=None)
-    problem = next(examine(view, newest)) if newest is not None else None
-    if newest is not None and problem is not None and problem.grade is Grade.WRONG:
-        if newest.status.finished:
-            yield problem.behind("is on schedule, but its last Job failed", due)
-        elif spec.concurrency_policy == "Forbid":
-            blocked = Finding(text=f"Job {newest.name} is still running, and concurrencyPolicy is Forbid")
+    # A Job that has just started says nothing yet, so the one before it counts until a Job succeeds.
+    for position, job in enumerate(sorted(jobs, key=lambda job: job.metadata.creation_timestamp, reverse=True)[:3]):
+        if (problem := next(examine(view, job))).grade is Grade.FINE:
+            break
+        is_stuck = not job.status.ready and view.seconds_since(job.metadata.creation_timestamp) > START_DELAY_S
+        if job.status.finished:
+            yield problem.behind(f"is on schedule, but its last {'finished ' if position else ''}Job failed", due)
+            break
+        elif problem.grade is Grade.WRONG and spec.concurrency_policy == "Forbid":
+            blocked = Finding(text=f"Job {job.name} is still running, and concurrencyPolicy is Forbid")
             yield problem.behind("creates no new Job", blocked, due)
-        else:
-            yield problem.behind(f"started Job {newest.name}, which does not complete", due)
+        elif problem.grade is Grade.WRONG or is_stuck or position:
+            problem = replace(problem, grade=min(problem.grade, Grade.WAITING))
+            yield problem.behind(f"started Job {job.name}, which has not completed", due)
     if missed := _missed_run(view, cron_job, schedule, zone):
         yield _why_missed(view, cron_job, jobs, missed).behind(f"missed its run at {rfc3339(missed)}", due)
     last = cron_job.status.last_schedule_time

@@ -21,8 +21,9 @@ from steersman_common.ipfamilies import IPV6, family_of
 
 MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod
+HANGS: Final = "check whether the application hangs, and whether the pod has firewall rules of its own"
 DNS_PORT: Final = 53
-_BIND_ERROR: Final = re.compile(r"[Aa]ddress (?:already )?in use")
+BIND_ERROR: Final = re.compile(r"[Aa]ddress (?:already )?in use|EADDRINUSE")
 # The first alternatives skip a time of day, a line of a source file, a process ID and an IPv6 address.
 _BOUND_PORT: Final = re.compile(
     r"\d\d:\d\d:\d\d|\.(?:go|py|js|c|cc|rs|java):\d+| \d+#\d+|::1\b|(?:port |', |[:#])(\d{1,5})\b"
@@ -81,10 +82,7 @@ def fault(sockets: Sockets, protocol: str, number: int, pod_ip: str = "") -> Fau
         return None
     if outcome is Outcome.REFUSED and wildcard not in addresses:
         return Fault(f"listens on port {number} only on {listed(addresses)}, and refuses its own address", bind)
-    return Fault(
-        f"listens on port {number}, but accepts no connections from its own node ({outcome})",
-        "check whether the application hangs, and whether the pod has firewall rules of its own",
-    )
+    return Fault(f"listens on port {number}, but accepts no connections from its own node ({outcome})", HANGS)
 
 
 def of_port(
@@ -96,10 +94,11 @@ def of_port(
     declared = dict.fromkeys(declared for pod in pods for declared in declared_ports(pod))
     names = listed(f"{entry.name}={entry.container_port}".removeprefix("=") for entry in declared)
     state = "is unreachable" if len(service.spec.ports) == 1 else f"is unreachable on port {port.port}"
-    fields = (Field(f"spec.ports[{port.name or port.port}].targetPort", "Service", service.name),)
+    fields: tuple[Field, ...] = (Field(f"spec.ports[{port.name or port.port}].targetPort", "Service", service.name),)
     backends = [pod for pod in pods if target_port(pod, port)]
     if not backends:
-        protocol = f" for {port.protocol}" if any(entry.name == target for entry in declared) else ""
+        other = next((entry.protocol for entry in declared if entry.name == target), "")
+        protocol = f" with the protocol {port.protocol}, but {other}" if other else ""
         cause = f"Service {service.name}'s targetPort {target} is not a named port of its pods{protocol} (they declare {names})"
         return Explanation(
             grade=Grade.WRONG,
@@ -125,7 +124,11 @@ def of_port(
     if faults:
         pod, problem = faults[0]
         sockets = next(reply for other, reply in answered if other is pod)
+        if isinstance(target, str):  # the number comes from the pod
+            fields = (*(Field.of(pod, each, f"ports[{target}].containerPort") for each in pod.spec.containers), *fields)
         in_all = len(faults) == len(answered)
+        command = (Field.of(pod, pod.spec.containers[0], path) for path in ("command", "args", "image"))
+        selector = Field("spec.selector", "Service", service.name)
         # If the pod declares the port, its program may be down, and the open ports may be a sidecar's.
         is_down = not sockets.listening or (
             len(pod.spec.containers) > 1 and target_port(pod, port) in (entry.container_port for entry in declared)
@@ -142,9 +145,9 @@ def of_port(
             ),
             findings=(*(Finding(text=f"pod {pod.name} {problem.text}") for pod, problem in faults[1:]), *findings),
             pod=pod,
-            fields=() if problem.remedy else fields,
+            fields=() if problem.remedy else (*command, *fields) if is_down else (*fields, selector),
             error=addresses(sockets),
-            is_symptom=is_down and not problem.remedy,
+            is_symptom=problem.remedy == HANGS or (is_down and not problem.remedy),
             origin=label("pod", pod.name) if problem.remedy or not in_all else "",  # otherwise the Service is at fault
         )
     if answered:
@@ -225,23 +228,17 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
             )
         if socket.is_cluster and socket.port == DNS_PORT:
             continue  # see `dns_port_conflict`
-        if socket.is_cluster and pod.spec.host_network:
-            return Fault(
-                f"its port {socket.port} is in use on node {pod.spec.node_name} by a server of the cluster",
-                "choose another port, or remove hostNetwork",
-            )
-        if socket.foreign and pod.spec.host_network:
-            return Fault(
-                f"its port {socket.port} is in use on node {pod.spec.node_name} by {socket.program or 'another program'}",
-                "choose another port, or remove hostNetwork",
-            )
+        if (socket.foreign or socket.is_cluster) and pod.spec.host_network:
+            holder = "a server of the cluster" if socket.is_cluster else socket.program or "another program"
+            text = f"its port {socket.port} is in use on node {pod.spec.node_name} by {holder}"
+            return Fault(text, "choose another port, or remove hostNetwork")
     return None
 
 
 def dns_port_conflict(view: View, pod: Pod, container: Container, log: Sequence[str]) -> Fault | None:
     """Find a conflict with the cluster's DNS server. That has only one address, so the log must show a failed bind."""
     is_declared = any(port.container_port == DNS_PORT for port in container.ports)
-    named_ports = [set(_BOUND_PORT.findall(line)) - {""} for line in log if _BIND_ERROR.search(line)]
+    named_ports = [set(_BOUND_PORT.findall(line)) - {""} for line in log if BIND_ERROR.search(line)]
     if not pod.spec.host_network or not any(str(DNS_PORT) in ports if ports else is_declared for ports in named_ports):
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [DNS_PORT], owners=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.controllers.network.loadbalancer import is_managed
-from control.insight.why.explanation import Explanation, Grade, as_clause, listed, warnings, wrong
+from control.insight.why.explanation import Explanation, as_clause, listed, wrong
 from control.insight.why.fixes import Reason, Remedy, fix_spec
 from control.insight.why.view import View
 from steersman.types import Service
@@ -26,23 +26,15 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
         )
     elif not has_address:
         cause, remedy = _no_address(view, service)
-        yield Explanation(
-            grade=Grade.WRONG,
-            state="has no external IP yet",
-            cause=cause,
-            remedy=remedy,
-            findings=warnings(view, service),
-        )
+        yield wrong("has no external IP yet", cause, remedy)
     elif on_nodes is None and is_managed(service):
         for entry in service.status.load_balancer.ingress:
             if refused := set(service.spec.ports) - held_ports(service, entry.ip):
                 names = sorted(nodebalancer.port_name(port.port, port.protocol) for port in refused)
-                yield Explanation(
-                    grade=Grade.WRONG,
-                    state="is only partly served",
-                    cause=f"another Service already uses port {listed(names)} on {entry.ip}",
-                    remedy=fix_spec("choose another port, or request another address", service),
-                    findings=warnings(view, service),
+                yield wrong(
+                    "is only partly served",
+                    f"another Service already uses port {listed(names)} on {entry.ip}",
+                    fix_spec("choose another port, or request another address", service),
                 )
 
 

@@ -41,7 +41,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             else "check the agent's log on the host",
             findings=(Finding(text=message), *warnings(view, node)),
         )
-    if problem := podnetwork.of_node(view, node):
+    if problem := podnetwork.of_node(node):
         yield problem
     yield from kernel.of_node(view, node)
     for kind, resource in PRESSURES.items():
@@ -120,7 +120,6 @@ def examine_budget(view: View, budget: PodDisruptionBudget) -> Iterator[Explanat
             state="protects no pods",
             cause="no pod matches its selector",
             remedy="fix the selector",
-            findings=warnings(view, budget),
         )
         return
     if overlap := _overlap(view, budget):

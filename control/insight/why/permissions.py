@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Final, NamedTuple
+from dataclasses import replace
+from typing import Final
 
-from control.insight.why.explanation import label, listed
-from control.insight.why.fixes import Advice, Reason, Remedy, advise
+from control.insight.why import spelling
+from control.insight.why.explanation import Explanation, Field, listed, wrong
+from control.insight.why.fixes import Advice, Reason
 from control.insight.why.view import View
 from steersman._document import Document
 from steersman.types import Pod
@@ -17,13 +19,7 @@ DENIAL: Final = re.compile(
     r'(?: in the namespace "(?P<namespace>[\w-]+)"| at the cluster scope)'
 )
 DEFAULT_ROLES: Final = ("view", "edit", "admin")  # roles that every cluster has, the weakest first
-
-
-class NearMiss(NamedTuple):
-    """Why a binding that almost allows a request does not. Without a remedy, a new binding is suggested."""
-
-    text: str
-    remedy: Remedy = ""
+ALLOWED: Final = "a binding has allowed it since"
 
 
 def reason(view: View, denial: re.Match[str]) -> Reason:
@@ -36,9 +32,7 @@ def reason(view: View, denial: re.Match[str]) -> Reason:
     identity = f"service account {account.replace(':', '/')}" if account != user else f"user {user}"
     cause = f"{identity} is not bound to a role that allows it to {verb} {target} {place}"
     if near_miss := _near_miss(view, denial):
-        cause += f" ({near_miss.text})"
-        if near_miss.remedy:
-            return cause, near_miss.remedy
+        cause += f" ({near_miss})"
     subject = ["--serviceaccount" if account != user else "--user", account]
     scope, namespace_flag = ("", ["-n", namespace]) if namespace else ("cluster", [])
     plural, slash, subresource = resource.partition("/")
@@ -53,16 +47,21 @@ def reason(view: View, denial: re.Match[str]) -> Reason:
     return cause, Advice("an administrator can grant this right", command, namespace)
 
 
-def logged_denial(view: View, pod: Pod, line: str) -> Reason | None:
+def logged_denial(view: View, pod: Pod, line: str) -> Explanation | None:
     """Explain a denial in a log. A pod can log anything, so it gets no command that grants more than its team has."""
     denial = DENIAL.search(line.replace('\\"', '"'))  # structured logs escape the quotes
     if denial is None:
         return None
+    near_miss = _near_miss(view, denial)
+    if near_miss == ALLOWED:
+        return None  # the log is out of date
     cause, remedy = reason(view, denial)
     is_own = denial["user"].startswith(f"system:serviceaccount:{pod.namespace}:")
     if isinstance(remedy, Advice) and not (is_own and remedy.namespace == pod.namespace and _is_modest(view, denial)):
-        return cause, f"if the pod should have this access, {remedy.text}"
-    return cause, remedy
+        remedy = f"if the pod should have this access, {remedy.text}"
+    elsewhere = f"'{denial['namespace']}'" if denial["namespace"] not in (None, pod.namespace) else ""
+    fields = [] if near_miss else [Field("serviceAccountName")]
+    return replace(wrong("", cause, remedy, *fields), error=elsewhere)
 
 
 def _is_modest(view: View, denial: re.Match[str]) -> bool:
@@ -88,14 +87,18 @@ def _mismatches(rule: Document, verb: str, group: str, resource: str) -> list[st
     return [*fields, "resourceNames"] if rule.get("resourceNames") else fields
 
 
-def _near_miss(view: View, denial: re.Match[str]) -> NearMiss | None:
+def _near_miss(view: View, denial: re.Match[str]) -> str | None:
     """A binding that was probably meant to allow the request, and what is wrong with it."""
     user, namespace = denial["user"], denial["namespace"] or ""
     request = denial["verb"], denial["group"], denial["resource"]
     *account_namespace, name = user.removeprefix("system:serviceaccount:").split(":")
     bindings = [*view.list("ClusterRoleBinding"), *(view.list("RoleBinding") or view.list("RoleBinding", namespace))]
     for binding in bindings:
-        subjects = [subject for subject in binding.get("subjects") or () if subject["name"] in (name, user)]
+        subjects = [
+            subject
+            for subject in binding.get("subjects") or ()
+            if subject["name"] == user or spelling.is_similar(subject["name"], name)
+        ]
         if not subjects:
             continue
         binding_namespace, reference = binding["metadata"].get("namespace", ""), binding["roleRef"]
@@ -106,37 +109,21 @@ def _near_miss(view: View, denial: re.Match[str]) -> NearMiss | None:
         applies = binding_namespace in ("", namespace)
         if not any(_user_of(subject, binding_namespace) == user for subject in subjects):
             if allows and applies and account_namespace:
-                text = f"{title} names {_user_of(subjects[0], binding_namespace)} instead"
-                return NearMiss(text, _fix_subject(view, binding, subjects[0], account_namespace[0]))
+                return f"the subject of {title} is {_user_of(subjects[0], binding_namespace)} instead"
         elif not applies:
             if allows:
-                return NearMiss(f"{title} grants it only in namespace {binding_namespace}")
+                return f"{title} grants it only in namespace {binding_namespace}"
+        elif allows:
+            return ALLOWED
         elif view.is_missing(reference["kind"], role_namespace, reference["name"]):
-            return NearMiss(f"{title} refers to {role}, which does not exist")
+            return f"the roleRef of {title} refers to {role}, which does not exist"
         else:
             for rule in rules:
                 fields = _mismatches(rule, *request)
-                if len(fields) == 1 and fields != ["resources"]:
+                if len(fields) == 1 and (fields != ["resources"] or len(rules) == 1):
                     values = listed(f'"{value}"' for value in rule.get(fields[0]) or ())
-                    return NearMiss(f"the rule for {denial['resource']} in {role} has only the {fields[0]} {values}")
+                    return f"the closest rule of {role} has only the {fields[0]} {values}"
     return None
-
-
-def _fix_subject(view: View, binding: Document, subject: Document, account_namespace: str) -> Remedy:
-    """How to correct a subject with the wrong namespace. A ClusterRoleBinding of an existing account is left alone."""
-    binding_namespace, name = binding["metadata"].get("namespace", ""), binding["metadata"]["name"]
-    if subject["kind"] != "ServiceAccount":
-        return ""
-    is_unused = view.is_missing("ServiceAccount", subject.get("namespace") or binding_namespace, subject["name"])
-    if not binding_namespace and not is_unused:
-        return ""
-    alternative = "" if is_unused else ", or add a second subject if both accounts need the role"
-    return advise(
-        f"an administrator can change the subject's namespace to {account_namespace}{alternative}",
-        "steer edit {}",
-        label(binding["kind"], name),
-        namespace=binding_namespace,
-    )
 
 
 def _user_of(subject: Document, binding_namespace: str) -> str:

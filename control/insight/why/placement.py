@@ -6,7 +6,7 @@ current state. A scheduled pod is checked against the state just before its bind
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from statistics import mode
 from typing import Final
@@ -56,10 +56,11 @@ SCORES: Final = {
 }
 # The fields of a pod that each filter reads.
 FIELDS: Final = {
-    "NodeAffinity": ("nodeSelector", "affinity.nodeAffinity"),
+    "NodeAffinity": ("affinity.nodeAffinity", "nodeSelector"),
     "InterPodAffinity": ("affinity.podAffinity", "affinity.podAntiAffinity"),
     "PodTopologySpread": ("topologySpreadConstraints",),
-    "NodeResourcesFit": ("containers[{}].resources.requests",),
+    "NodeResourcesFit": ("containers[{}].resources.requests", "initContainers[{}].resources.requests"),
+    "TaintToleration": ("tolerations",),
     "NodePorts": ("containers[{}].ports",),
 }
 
@@ -82,6 +83,7 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
             STATE,
             f"it is assigned to the scheduler {pod.spec.scheduler_name}, not to the built-in one",
             Fix("start that scheduler, or remove schedulerName", workload),
+            Field("schedulerName"),
         )
     scheduled = pod.condition("PodScheduled")
     nodes = node_table(view)
@@ -126,10 +128,21 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     if old_pods and place(node_table(view, old_pods), info, PROFILE, FilterCache()).node:
         cause += ". It would fit without the Deployment's old pods, which wait for it"
         remedy = Fix("raise strategy.rollingUpdate.maxUnavailable, so that an old pod stops first", workload)
-    paths = (
-        path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in pod.spec.containers
-    )
-    return wrong("", cause, remedy, *map(Field, paths)).behind(STATE, *findings)
+    containers = (*pod.spec.containers, *pod.spec.init_containers)
+    paths = (path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in containers)
+    of_nodes = node_fields(view, info.node_selector) if refused.plugin == "NodeAffinity" else []
+    return wrong("", cause, remedy, *map(Field, paths), *of_nodes).behind(STATE, *findings)
+
+
+def node_fields(view: View, selector: Mapping[str, str]) -> list[Field]:
+    """Return the labels and taints of the node that comes closest to a selector."""
+
+    def closeness(node: Node) -> float:
+        labels = node.metadata.labels
+        return sum(spelling.is_similar(value, labels[key]) if key in labels else 0.5 for key, value in selector.items())
+
+    node = max(view.list(Node), key=closeness, default=None)
+    return [*Field.labels("Node", node.name, selector), Field("spec.taints", "Node", node.name)] if node else []
 
 
 def _old_pods(view: View, pod: Pod) -> set[str]:
@@ -199,16 +212,11 @@ def _explain_refusal(
                     f"no node has the label {absent}, which is its topologyKey",
                     Fix("label the nodes, or fix topologyKey", workload),
                 )
-            if refused.reason == AFFINITY:
-                partners = listed(str(term.pods.selector) for term in pod.affinity)
-                return (
-                    f"its pod affinity requires a pod with {partners} nearby, and no {noun} has one",
-                    Fix("start that pod, or fix the rule", workload),
-                )
-            rule = "topology spread" if refused.plugin == "PodTopologySpread" else "anti-affinity"
-            return (
-                f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
-                Fix("run fewer replicas, add nodes, or make the rule preferred instead of required", workload),
+            rule = {AFFINITY: "affinity"}.get(refused.reason, "anti-affinity")
+            rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
+            cause = f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})"
+            return cause, Fix(
+                "add the nodes or pods that the rule needs, or make it preferred instead of required", workload
             )
     return refused.reason, ""
 
@@ -260,26 +268,9 @@ def _untolerated_taint(view: View, eligible: set[str], pod: PodInfo) -> Reason |
 
 def _unmatched_labels(view: View, nodes: NodeTable, pod: PodInfo, workload: str) -> Reason:
     for key, value in pod.node_selector.items():
-        column, values = nodes.codes(key)
-        if value not in values:
-            existing_values = [existing for existing in values if existing]
-            hint = (
-                f" (existing values: {listed(f'{key}={existing}' for existing in existing_values)})"
-                if existing_values and (column >= 0).any()
-                else ""
-            )
-            return f"no node has the label {key}={value}{hint}", _selector_remedy(view, nodes, pod, key, workload)
-    terms = pod.required_nodes.node_selector_terms if pod.required_nodes is not None else ()
-    rules = " or ".join(
-        ", ".join(
-            f"{rule.key} {rule.operator} {'|'.join(rule.values)}".strip()
-            for rule in (*term.match_expressions, *term.match_fields)
-        )
-        for term in terms
-    )
-    selector = ",".join(f"{key}={value}" for key, value in pod.node_selector.items())
-    required = listed(filter(None, (selector and f"node selector ({selector})", rules and f"node affinity ({rules})")))
-    return f"no node matches its {required}", Fix("change that requirement, or label a node", workload)
+        if value not in nodes.codes(key)[1]:
+            return f"no node has the label {key}={value}", _selector_remedy(view, nodes, pod, key, workload)
+    return "no node matches its node selector and affinity", Fix("change that requirement, or label a node", workload)
 
 
 def _selector_remedy(view: View, nodes: NodeTable, pod: PodInfo, key: str, workload: str) -> Remedy:

@@ -7,40 +7,30 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from control.insight.why.explanation import Explanation, Grade, label, listed, wrong
+from control.insight.why.explanation import Explanation, Grade, label, listed, symptom, wrong
 from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.types import Node, Pod
-from steersman_common.annotations import EVENT_CAUSE, EVENT_FIX
+from steersman_common.conditionfields import PodNetworkProblem
 
-CONDITION: Final = "PodNetworkProblem"
 MAX_EXAMINED_NODES: Final = 20  # per workload or Service
 
 
-def of_node(view: View, node: Node) -> Explanation | None:
+def of_node(node: Node) -> Explanation | None:
     """The fault that the node's self-test found. The report of a node that is not ready may be out of date."""
-    condition = node.condition(CONDITION)
-    if condition is None or condition.status != "True" or not node.ready:
+    problem = PodNetworkProblem.of(node) if node.ready else None
+    if problem is None:
         return None
-    events = (event for event in view.events(node.name, "") if event.message == condition.message)
-    details = next((event.metadata.annotations for event in events), {})  # without them, the message has both parts
-    cause, remedy = details.get(EVENT_CAUSE, condition.message), details.get(EVENT_FIX, "")
-    finding = Finding(
-        text=f"node {node.name} has the condition {CONDITION} ({condition.reason})",
-        object=label("node", node.name),
-        time=condition.last_transition_time or "",
-    )
-    return Explanation(
-        grade=Grade.WRONG, state="has a broken pod network", cause=cause, remedy=remedy, findings=(finding,)
-    )
+    finding = Finding(text=f"node {node.name} has the condition {problem.TYPE}", object=label("node", node.name))
+    return wrong("", problem.cause, problem.fix).behind("has a broken pod network", finding)
 
 
 def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation]:
     """One explanation, if any of the pods is on a node with a broken pod network."""
     names = sorted({pod.spec.node_name for pod in pods if not pod.finished and not pod.spec.host_network} - {""})
     nodes = (view.get(Node, "", name) for name in names[:MAX_EXAMINED_NODES])
-    broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(view, node))}
+    broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(node))}
     if broken:
         name, problem = next(iter(broken.items()))
         others = [Finding(text=f"the pod network is broken on {listed(broken)}")] if len(broken) > 1 else []
@@ -63,7 +53,7 @@ def between(view: View, client: Pod, server: Pod, attempt: str, doubt: str) -> E
     source, destination = client.spec.node_name, server.spec.node_name
     if doubt:
         cause = f"{attempt}: a NetworkPolicy or the network drops it, and {doubt}"
-        return wrong("", cause, "ask an administrator to run the same check")
+        return symptom("", cause, "ask an administrator to run the same check")
     path = f"within node {source}" if source == destination else f"between the nodes {source} and {destination}"
     ports = "" if source == destination else "allow UDP 8472 between the nodes (8473 and 8474 with encryption), and "
     return wrong(

@@ -6,7 +6,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from control.insight.why import capacity, claims, configuration, containers, missing, placement, podnetwork, rejections
+from control.insight.why import (
+    capacity,
+    claims,
+    configuration,
+    containers,
+    errors,
+    missing,
+    placement,
+    podnetwork,
+    rejections,
+)
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -29,7 +39,7 @@ from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.references import claim_names
+from steersman_common.references import claim_name, claim_names
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 SELECTING_KINDS: Final = (
@@ -39,6 +49,7 @@ SELECTING_KINDS: Final = (
     "apps/v1/ReplicaSet",
     "batch/v1/Job",
 )
+USUAL_START_S: Final = 10  # after this long, "it is starting" no longer explains an unready pod
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
@@ -141,7 +152,7 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
     if not name or not view.is_missing(Node, "", name):
         return None
     cause = f"its nodeName is {name}, and that node does not exist"
-    return wrong("cannot start", cause, Fix("change nodeName", workload))
+    return wrong("cannot start", cause, Fix("change nodeName", workload), Field("nodeName"))
 
 
 def _millibytes(pod: Pod, workload: str) -> Explanation | None:
@@ -197,13 +208,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     if failed is not None and not is_running:
-        cause, fix = (
-            f"the last attempt to mount a volume failed: {failed.message}",
-            "fix that error, and the node will retry",
-        )
-        absent = missing.of_pod(view, pod, workload, failed.message) or replace(
-            wrong("", cause, fix), error=failed.message
-        )
+        absent = missing.of_pod(view, pod, workload, failed.message) or _failed_mount(pod, failed.message)
         return absent.behind("cannot start", finding_of(failed))
     if problem := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
         return problem.behind("cannot start")
@@ -233,19 +238,31 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     last_event = events[-1] if events else None
     age = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
     activity = f"the containers of pod {pod.name} " + ("are starting" if not is_running else "have just started")
-    if last_event is not None and last_event.reason == "Pulling":
+    hooks = tuple(Field.of(pod, container, "lifecycle.postStart") for container in pod.spec.containers)
+    is_pulling = last_event is not None and last_event.reason == "Pulling"
+    if last_event is not None and is_pulling:
         activity = f"the node of pod {pod.name} is {as_clause(last_event.message)}"
     elif view.seconds_since(pod.status.start_time or pod.metadata.creation_timestamp) > MAX_START_S:
         remedy = advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace)
-        return symptom("", f"pod {pod.name} has been starting for {age}", remedy).behind(
+        return symptom("", f"pod {pod.name} has been starting for {age}", remedy, *hooks).behind(
             "is not ready", *warnings(view, pod)
         )
     return Explanation(
         grade=Grade.WAITING,
         state="is not ready yet",
         cause=f"{activity} (for {age})",
+        is_symptom=view.seconds_since(pod.metadata.creation_timestamp) > USUAL_START_S and not is_pulling,
+        fields=hooks,
         findings=(finding_of(last_event),) if last_event is not None else (),
     )
+
+
+def _failed_mount(pod: Pod, message: str) -> Explanation:
+    """Quote the node's error, with the settings of the volume that it names."""
+    fields = []
+    for volume in (volume for volume in pod.spec.volumes if volume.name in errors.words(message)):
+        fields += claims.needs(name) if (name := claim_name(pod.name, volume)) else [Field(f"volumes[{volume.name}]")]
+    return wrong("", message, "fix that error, and the node will retry", *fields)
 
 
 def notes(view: View, pod: Pod) -> Iterator[Finding]:

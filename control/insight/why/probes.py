@@ -9,11 +9,13 @@ from typing import Final
 from control.insight.why import listeners
 from control.insight.why.explanation import Explanation, Field, symptom, wrong
 from control.insight.why.fixes import Fix, fix_container
+from control.insight.why.places import is_chosen
 from control.insight.why.view import View
 from steersman.types import Event, Pod, Service
 from steersman.types.core import Container, Probe
 from steersman_common.inspections import Sockets
 
+MAX_FAILURE_LENGTH: Final = 120  # characters; the reason is at the end
 KINDS: Final = ("readiness", "liveness", "startup")
 
 
@@ -36,20 +38,27 @@ def explain(view: View, pod: Pod, container: Container, kind: str, failure: str,
     """Explain a probe's failure. Only the pod's sockets can show whether the probe or the program is at fault."""
     probe = probe_of(container, kind) or Probe()
     failure = failure if probe.exec else failure.rpartition("connect: ")[2]  # the start repeats the probe's settings
-    subject = f"the {kind} probe of container {container.name} ({_action(probe)})"
-    field, number = Field.of(pod, container, f"{kind}Probe"), _port_number(container, probe)
+    subject = f"the {kind} probe of container {container.name}"
+    field, number = Field.of(pod, container, f"{kind}Probe.{_handler(probe)}"), _port_number(container, probe)
     sockets = _tcp_sockets(view, pod, container, probe)
     remedy = Fix("check the container's log, or change the probe", workload)
     if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
-        outcome = f"fails: {failure.splitlines()[0]}" if failure else "has not succeeded yet"
-        outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
-        return symptom(
-            "", f"{subject} {outcome}", remedy, field, error=failure if probe.exec or sockets.listening else ""
-        )
+        outcome = f"fails: {failure.splitlines()[0][-MAX_FAILURE_LENGTH:]}" if failure else "has not succeeded yet"
+        timing = Field.of(pod, container, f"{kind}Probe")
+        fields = [Field(f"{timing.path}.{name}") for name, value in probe.to_dict().items() if is_chosen(name, value)]
+        if "timed out" in failure or "deadline" in failure:
+            fields.append(Field(f"{timing.path}.timeoutSeconds", if_unset=True))
+        is_down = "refused" in failure and not (probe.exec or sockets.listening)
+        if is_down:  # the program may be slow, or may be the wrong one
+            outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
+            fields += (Field.of(pod, container, path) for path in ("command", "args", "image"))
+        error = "" if is_down else failure
+        error += f" {probe.http_get.path.strip('/')}" if error and probe.http_get else ""
+        return symptom("", f"{subject} {outcome}", remedy, field, *fields, error=error)
     cause, ports = f"{subject} fails, and the pod {fault.text}", [port for _, port in listeners.open_ports(sockets)]
     result = replace(wrong("", cause, fault.remedy or remedy, field), error=listeners.addresses(sockets))
     if fault.remedy:
-        return result
+        return replace(result, is_symptom=fault.remedy == listeners.HANGS)
     if isinstance(name := _port(probe), str):
         result = replace(result, fields=(field, Field.of(pod, container, f"ports[{name}].containerPort")))
     expected = {port.container_port for port in container.ports} | {
@@ -62,14 +71,12 @@ def explain(view: View, pod: Pod, container: Container, kind: str, failure: str,
     if number in expected or len(ports) != 1 or (len(pod.spec.containers) > 1 and ports[0] not in expected):
         return replace(result, is_symptom=True)
     patch = {
-        f"{name}Probe": {
-            "httpGet" if other.http_get else "tcpSocket" if other.tcp_socket else "grpc": {"port": ports[0]}
-        }
+        f"{name}Probe": {_handler(other): {"port": ports[0]}}
         for name in KINDS
         if (other := probe_of(container, name)) and _port(other) == number
     }
-    return wrong(
-        "", cause, fix_container(f"change the probe's port to {ports[0]}", workload, pod, container, **patch), field
+    return replace(
+        result, remedy=fix_container(f"change the probe's port to {ports[0]}", workload, pod, container, **patch)
     )
 
 
@@ -97,15 +104,8 @@ def allowed_s(probe: Probe) -> int:
     return probe.initial_delay_seconds + probe.period_seconds * probe.failure_threshold
 
 
-def _action(probe: Probe) -> str:
-    """Describe a probe's action: "GET /healthz on port 80"."""
-    if probe.http_get is not None:
-        return f"GET {probe.http_get.path} on port {probe.http_get.port}"
-    if probe.tcp_socket is not None:
-        return f"TCP connection to port {probe.tcp_socket.port}"
-    if probe.grpc is not None:
-        return f"gRPC health check on port {probe.grpc.port}"
-    return f"`{' '.join(probe.exec.command)}`" if probe.exec is not None else ""
+def _handler(probe: Probe) -> str:
+    return "httpGet" if probe.http_get else "tcpSocket" if probe.tcp_socket else "grpc" if probe.grpc else "exec"
 
 
 def _port(probe: Probe) -> int | str | None:

@@ -32,7 +32,11 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
                     cause = f"the call to the webhook {hook['name']} fails because {problem.cause}"
                     return wrong("", cause, "restore the webhook's server", field)
                 return wrong("", cause, "change the object as the message says, or contact the webhook's owner", field)
-    fields = [Field("metadata.labels", "Namespace", namespace)] if "PodSecurity" in said else []
+    fields = (
+        [Field("metadata.labels[pod-security.kubernetes.io/enforce]", "Namespace", namespace, if_unset=True)]
+        if "PodSecurity" in said
+        else []
+    )
     if "quota" in said:
         quotas = graph.listed_keys(view, "ResourceQuota", namespace)
         fields += [Field("spec.hard", "ResourceQuota", quota.name) for quota in quotas if quota.name in said]

@@ -166,7 +166,9 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
         cause = "the route admits only some client addresses, and the node's own is not among them"
         return replace(fault(cause, grade=Grade.PAST), state="was not checked to its end", undecided=True)
     if response.proxy_error:
-        return fault(*_proxy_error(route, services, response.proxy_error))
+        reason = response.proxy_error.rpartition("reset reason: ")[2].partition(",")[0]
+        remedy = "check that backend-protocol, appProtocol or the BackendTLSPolicy matches the pods' protocol"
+        return fault(f"the proxy gets no valid response from the pods of Service {services} ({reason})", remedy)
     if response.location and urljoin(str(url), response.location) == str(url) and 300 <= status < 400:
         return fault(
             f"{application} redirects to the same URL", "make it trust the header X-Forwarded-Proto", Grade.WAITING
@@ -185,23 +187,6 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
         remedy = f"{logs}. If it expects TLS, set backend-protocol: HTTPS or add a BackendTLSPolicy"
         return fault(f"{application} rejects the request", remedy, Grade.WAITING)
     return None
-
-
-def _proxy_error(route: Route, services: str, error: str) -> tuple[str, str]:
-    """The cause and the remedy for one of Envoy's own errors."""
-    reason = error.rpartition("reset reason: ")[2]
-    uses_tls = any(backend.tls is not None for backend in route.backends)
-    if uses_tls and "connection failure" in reason:
-        return (
-            f"the proxy cannot open a TLS connection to the pods of Service {services} ({reason})",
-            "if they serve plain HTTP, remove the annotation backend-protocol or the BackendTLSPolicy",
-        )
-    if reason.startswith(("protocol error", "connection termination")):
-        return (
-            f"the pods of Service {services} accept the proxy's connection, but send no valid response ({reason})",
-            "if they expect TLS or gRPC, set the annotation backend-protocol or the port's appProtocol",
-        )
-    return f"the proxy gets no response from the pods of Service {services} ({reason})", ""
 
 
 def of_object(

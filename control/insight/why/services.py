@@ -35,7 +35,7 @@ from steersman_common.shell import shell_command
 
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
-MAX_CANDIDATES: Final = 5  # the most label sets that are suggested for a selector that matches no pod
+MAX_CANDIDATES: Final = 2  # the most label sets that are suggested for a selector that matches no pod
 MAX_SERVICES: Final = 3  # the most Services that are checked per pod or workload
 
 
@@ -151,6 +151,18 @@ def endpoints(view: View, service: Service) -> list[Pod]:
     return [pod for pod in _running_pods(view, service) if pod.ready or (unready_too and pod.status.pod_ip)]
 
 
+def usable_from(service: Service, client: Pod, servers: Sequence[Pod]) -> Sequence[Pod]:
+    """The endpoints to which a client's node sends its connections."""
+    is_local = service.spec.internal_traffic_policy == "Local" and not service.headless
+    return [pod for pod in servers if not is_local or pod.spec.node_name == client.spec.node_name]
+
+
+def no_local_endpoint(service: Service, client: Pod) -> Explanation:
+    cause = f"its internalTrafficPolicy is Local, and node {client.spec.node_name} runs none of its ready pods"
+    text = "set internalTrafficPolicy to Cluster, or run a pod there"
+    return wrong(UNREACHABLE, cause, fix_spec(text, service, internalTrafficPolicy="Cluster"))
+
+
 def without_endpoints(view: View, service: Service) -> Explanation:
     """Why a Service with a selector has no endpoints."""
     running = _running_pods(view, service)
@@ -247,7 +259,7 @@ def _built_in(view: View, service: Service, ports: Sequence[ServicePort], count:
     backends = view.nodes.backends(service)
     if not count or _unrouted(ports, backends):
         cause, remedy = "it has no ready endpoint", advise("check the members and nodes", "steer cluster status")
-        return wrong(UNREACHABLE, cause, remedy)
+        return symptom(UNREACHABLE, cause, remedy)
     return Explanation(
         grade=Grade.FINE,
         state=f"is built in, and has {several(count, 'endpoint')}",
@@ -269,11 +281,11 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                 target, subject = label(kind, name), f"{kind} {name}, which creates the pods with the labels {text},"
                 if workload["spec"].get("replicas") == 0:
                     fix = scale_up(target, service.namespace)
-                    return note(UNREACHABLE, f"{subject} is scaled to 0", fix, Field("spec.replicas", kind, name))
+                    parked = note(UNREACHABLE, f"{subject} is scaled to 0", fix, Field("spec.replicas", kind, name))
+                    return dataclasses.replace(parked, origin=target)
                 remedy = advise("find out why", "steer why {}", target, namespace=service.namespace)
                 idle = symptom(UNREACHABLE, f"{subject} has no running pods", remedy)
                 return dataclasses.replace(idle, origin=target, if_needed=kind == "DaemonSet")
-    fields = (Field("spec.selector", "Service", service.name),)
     candidates = _candidates(view.list(Pod, service.namespace), match_labels)
     similar = [
         (labels, pod)
@@ -281,30 +293,20 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
         if all(spelling.is_similar(value, pod.metadata.labels.get(key, "")) for key, value in match_labels.items())
         and match_labels.keys() <= pod.metadata.labels.keys()
     ]
+    fix = fix_spec("create the pods, or fix the selector", service)
     if len(similar) == 1:
-        ((pod_labels, similar_pod),) = similar
-        command = shell_command("steer set selector service {} {}", service.name, pod_labels)
-        return Explanation(
-            grade=Grade.WRONG,
-            state=UNREACHABLE,
-            cause=f"{cause} (pod {similar_pod.name} has {pod_labels})",
-            fields=fields,
-            remedy=fix_spec(
-                f"change the selector to {pod_labels}",
-                service,
-                command,
-                selector={key: similar_pod.metadata.labels[key] for key in match_labels},
-            ),
-        )
-    elsewhere = sorted({pod.namespace for pod in view.list(Pod, "", selector)})
-    if candidates:
-        cause += f" (the pods there have {listed(dict(similar) or candidates, MAX_CANDIDATES)})"
-    elif elsewhere:
+        ((labels, pod),) = similar
+        command = shell_command("steer set selector service {} {}", service.name, labels)
+        meant = {key: pod.metadata.labels[key] for key in match_labels}
+        fix = fix_spec(f"change the selector to {labels}", service, command, selector=meant)
+    if not candidates and (elsewhere := sorted({pod.namespace for pod in view.list(Pod, "", selector)})):
         cause += f" (matching pods are in namespace {listed(elsewhere)}, where the Service cannot select them)"
     others = [other for other in view.list(Service, service.namespace) if not other.headless]
-    has_unserved = any(not any(listeners.selects(other, pod) for other in others) for pod in candidates.values())
-    problem = wrong(UNREACHABLE, cause, fix_spec("create the pods, or fix the selector", service), *fields)
-    return dataclasses.replace(problem, if_needed=not has_unserved)
+    unserved = [pod for pod in candidates.values() if not any(listeners.selects(other, pod) for other in others)]
+    nearest = [pod for _, pod in similar] or unserved or list(candidates.values())
+    fields = [field for pod in nearest[:MAX_CANDIDATES] for field in Field.labels("Pod", pod.name, match_labels)]
+    problem = wrong(UNREACHABLE, cause, fix, *fields, Field("spec.selector", "Service", service.name))
+    return dataclasses.replace(problem, if_needed=not (unserved or len(similar) == 1))
 
 
 def _candidates(members: Sequence[Pod], match_labels: dict[str, str]) -> dict[str, Pod]:

@@ -44,42 +44,8 @@ class Index(Protocol):
     def lookup(self, resource: str, index: Any, value: str) -> Sequence[str]: ...
 
 
-class Source(Protocol):
-    """The state at one revision. A read raises PermissionError if the caller is not allowed to make it."""
-
-    revision: int
-
-    def one(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
-        """Return an object, or None if it does not exist."""
-        ...
-
-    def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
-        """Return the keys that an index has for a value, or None if no index is available."""
-        ...
-
-    def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
-        """Return the next objects in key order. The last page has fewer than PAGE objects."""
-        ...
-
-    def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
-        """Return an object's retained writes up to this revision, newest first."""
-        ...
-
-    def written(self, revision: int) -> Written | None:
-        """Describe a revision, or return None if it is not in the history."""
-        ...
-
-    def search(self, after: int, predicate: RevisionFilter) -> tuple[int, Sequence[int]]:
-        """Search one batch of revisions. Return the next value for `after` (0 at the end), and the matches."""
-        ...
-
-    def at(self, revision: int) -> Source:
-        """Return this source at another revision."""
-        ...
-
-
 class StateSource:
-    """Reads a member's local state."""
+    """Reads a member's state at one revision. A read raises PermissionError if the caller may not make it."""
 
     def __init__(
         self,
@@ -105,6 +71,7 @@ class StateSource:
         return None if kv is None or is_encrypted(kv.value) else kv
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
+        """Return the keys that an index has for a value, or None if no index is available."""
         self._require("list", resource, namespace)
         if self._index is None or self.revision != self._newest():
             return None  # indexes know the newest state only
@@ -112,6 +79,7 @@ class StateSource:
         return self._index.lookup(prefix, index, value)
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
+        """Return the next objects in key order. The last page has fewer than PAGE objects."""
         self._require("list", resource, namespace)
         if self.revision < self._first_visible("list", resource, namespace, ""):
             return ()
@@ -119,6 +87,7 @@ class StateSource:
         return self._history.range(prefix, self.revision, limit=PAGE, after=after).kvs
 
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
+        """Return an object's retained writes up to this revision, newest first."""
         self._require("get", resource, namespace, name)
         first = self._first_visible("get", resource, namespace, name)
         return [
@@ -134,6 +103,7 @@ class StateSource:
             return None
 
     def search(self, after: int, predicate: RevisionFilter) -> tuple[int, Sequence[int]]:
+        """Search one batch of revisions. Return the next value for `after` (0 at the end), and the matches."""
         next_after, matches = self._history.search(after, REVISIONS_PER_SEARCH, predicate)
         return (next_after if next_after < self.revision else 0), [
             revision for revision in matches if revision <= self.revision
@@ -150,7 +120,7 @@ class StateSource:
 class LoopSource:
     """Wraps a source so that another thread can read it."""
 
-    def __init__(self, source: Source, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, source: StateSource, loop: asyncio.AbstractEventLoop) -> None:
         self._source = source
         self._loop = loop
         self.revision = source.revision
@@ -178,6 +148,9 @@ class LoopSource:
 
     def _call_in_loop(self, read: Callable[..., R], *arguments: Any) -> R:
         return in_loop(self._loop, lambda: read(*arguments))
+
+
+Source = StateSource | LoopSource
 
 
 def in_loop(loop: asyncio.AbstractEventLoop, read: Callable[[], R]) -> R:

@@ -21,6 +21,11 @@ def is_similar(first: str, second: str) -> bool:
     return len(words) == len(others) and all(map(_is_similar_word, words, others))
 
 
+def is_typo(first: str, second: str) -> bool:
+    """Whether two names are similar, and differ in more than their case."""
+    return abs(len(first) - len(second)) < 2 and first.lower() != second.lower() and is_similar(first, second)
+
+
 def _is_similar_word(first: str, second: str) -> bool:
     if first == second:
         return True

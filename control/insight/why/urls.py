@@ -94,6 +94,7 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
                 grade=Grade.WRONG,
                 state=state,
                 cause=cause,
+                is_symptom=True,
                 remedy=Fix("fix the backend", label(owner["kind"], owner["metadata"]["name"])),
                 findings=warnings(view, PartialObject.from_dict(owner)),
             )
@@ -129,6 +130,9 @@ def _success(request: Request, route: Route, owner: Document) -> Explanation:
     routed = f"is routed by {_title(owner)} to Service {backends}"
     if not request.status:
         return Explanation(grade=Grade.FINE, state=f"{routed}, but no request was sent", undecided=True)
+    if request.status >= 400:
+        cause, state = "the request is refused, which may be intended", f"{routed}, and returns {request.status}"
+        return Explanation(grade=Grade.PAST, state=state, cause=cause, undecided=True)
     limits = Finding(text="not checked: public DNS, and the network between clients and the nodes")
     return Explanation(grade=Grade.FINE, state=f"{routed}, and returns {request.status}", findings=(limits,))
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from control.insight.why import graph, podnetwork, pods, refusals
+from control.insight.why import graph, placement, podnetwork, pods, refusals
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -98,7 +98,20 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
             grade=Grade.WAITING,
             state=state,
             cause=f"{count} of its pods {'has' if count == 1 else 'have'} been created so far",
+            is_symptom=True,
         )
+
+
+def without_pods(view: View, namespace: str, target: str) -> tuple[graph.Key, Explanation] | None:
+    """Explain why a workload, such as "deployment/web", has no pods for its Service."""
+    type_name, _, name = target.partition("/")
+    workload: Any
+    for kind in (Deployment, StatefulSet, DaemonSet):
+        if kind.KIND.lower() == type_name and (workload := view.get(kind, namespace, name)):
+            first = by_severity(examine_daemon_set(view, workload) if kind is DaemonSet else examine(view, workload))[0]
+            key = graph.key(view, kind.KIND, namespace, name)
+            return (key, replace(first, cause=f"{key} has no pods: {first.cause}")) if first.cause else None
+    return None
 
 
 def _unready_problem(
@@ -219,15 +232,10 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
     if refused is not None and (refused.grade is Grade.WRONG or ready < desired):
         yield refused
     if not desired:
-        selector = workload.spec.template.spec.node_selector
-        labels = ",".join(f"{key}={value}" for key, value in selector.items())
-        yield note(
-            "runs no pods",
-            f"no node has the labels {labels}" if labels else "no node matches its affinity and tolerations",
-            fix_spec("label a node, or fix its scheduling constraints", workload),
-            Field("nodeSelector"),
-            Field("affinity"),
-        )
+        fix = fix_spec("label a node, or fix its scheduling constraints", workload)
+        fields = [*map(Field, ("nodeName", "nodeSelector", "affinity", "tolerations"))]
+        fields += placement.node_fields(view, workload.spec.template.spec.node_selector)
+        yield note("runs no pods", "no node meets its scheduling constraints", fix, *fields)
         return
     workload_pods = view.list(Pod, workload.namespace, from_label_selector(workload.spec.selector))
     if (

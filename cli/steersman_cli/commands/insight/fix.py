@@ -91,7 +91,8 @@ async def wait_for_repair(
     failed_at = started = clock.monotonic()
     while True:
         answer = await ask()
-        if answer.state != "fine" or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
+        has_only_logged = answer.state == "unknown" and answer.log is not None  # perhaps before the fix
+        if not (answer.state == "fine" or has_only_logged) or (answer.cause and answer.cause == before.cause):
             failed_at = clock.monotonic()
             if failed_at - started >= timeout:
                 return False, answer

@@ -123,6 +123,8 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
     world.put(pod("web", crashed(1), hostNetwork=True, container={"ports": [{"containerPort": 80}]}))
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 80, **holder),))
     world.agents.forbidden = {"nodes/proxy"}
+    assert world.why("Pod", "web").undecided  # it may have crashed for another reason
+    world.logs["web"] = ["bind: Address already in use"]
     answer = world.why("Pod", "web")
     assert f"container c exits with code 1{cause}" in answer.cause
     assert answer.undecided == (not cause)
@@ -203,4 +205,4 @@ def test_an_ip_block_of_the_other_family_is_pointed_out(block: str, missing: str
     world.agents.replies[Connect] = [LOST, LOST]
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": [{"ipBlock": {"cidr": block}}]}]}
     world.put({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "in"}, "spec": spec})
-    assert f"its ipBlocks have no {missing} range" in world.why("Service", "web", client="shell").answer
+    assert f"ipBlock.cidr={block}" in world.why("Service", "web", client="shell").answer

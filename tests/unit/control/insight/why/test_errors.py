@@ -104,7 +104,7 @@ def test_an_exit_without_an_error_is_undecided(log: list[str] | None, note: str)
     [
         ("", "reader", "default", 'Role reader has only the apiGroups ""'),
         ("apps", "raeder", "default", "refers to Role raeder, which does not exist"),
-        ("apps", "reader", "other", "names system:serviceaccount:other:app instead"),
+        ("apps", "reader", "other", "is system:serviceaccount:other:app instead"),
     ],
 )
 def test_a_denial_names_the_binding_that_nearly_allows_it(group: str, role: str, home: str, near_miss: str) -> None:
@@ -122,8 +122,7 @@ def test_a_denial_names_the_binding_that_nearly_allows_it(group: str, role: str,
     )
     answer = why.refused(world.view(), REGISTRY.find(kind="Deployment"), "default", "", "list", denial)
     assert near_miss in answer.cause
-    fix = "change the subject's namespace to default: steer edit rolebinding/reader -n default"
-    assert answer.remedy.endswith(fix) == (home == "other")
+    assert "steer create rolebinding" in answer.command
 
 
 @pytest.mark.parametrize("in_pod", [None, False])

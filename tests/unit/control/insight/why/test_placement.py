@@ -22,7 +22,7 @@ REQUESTS = {"container": {"resources": {"requests": {"cpu": "4"}}}}
         ),
         (
             {"nodeSelector": {"disk": "ssd"}},
-            "no node has the label disk=ssd (existing values: disk=hdd)",
+            "no node has the label disk=ssd (see Pod web: spec.nodeSelector.disk=ssd; Node node-1: metadata.labels.disk=hdd)",
             "select an existing value",
         ),
         (

@@ -31,11 +31,7 @@ def world_with_a_broken_node(*, ready: bool = True) -> World:
     ("kind", "name"), [("Node", "node-1"), ("Pod", "web-1-a"), ("Deployment", "web"), ("Service", "web")]
 )
 def test_the_cause_and_the_fix_come_from_the_nodes_condition(kind: str, name: str) -> None:
-    world = world_with_a_broken_node()
-    assert world.why(kind, name).cause.endswith(PROBLEM["message"])  # an older agent gives no details
-    cause, fix = PROBLEM["message"].split("; ")
-    world.event("Node", "node-1", "PodNetworkProblem", PROBLEM["message"], cause=cause, fix=fix)
-    answer = world.why(kind, name)
+    answer = world_with_a_broken_node().why(kind, name)
     assert (answer.state, answer.remedy) == ("wrong", "allow forwarding")
     assert answer.cause.endswith("pods cannot reach each other: ufw drops the packets")
     assert "node-1" in answer.answer

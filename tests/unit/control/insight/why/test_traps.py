@@ -133,18 +133,17 @@ def test_a_run_is_missed_when_it_was_due_under_the_current_schedule(minutes: int
 
 def test_a_preempted_pod_names_the_pod_that_took_its_place() -> None:
     world = World()
-    world.put(pod("urgent", priority=1000) | {"metadata": {"name": "urgent", "uid": "uid-urgent"}})
+    created = world.put(pod("urgent", priority=1000) | {"metadata": {"name": "urgent", "uid": "uid-urgent"}})
     disruption = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     world.put(pod("batch", status={"conditions": [disruption]}))
-    world.event("Pod", "batch", "Preempted", "Preempted by pod uid-urgent on node node-1")
-    world.delete("Pod", "batch", "scheduler")
-    assert world.why("Pod", "batch").cause == "it was preempted by pod urgent, which has the higher priority 1000"
+    world.delete("Pod", "batch", "scheduler", created)
+    assert "alice created Pod urgent" in texts(world.why("Pod", "batch"))
 
 
 def test_a_template_that_names_an_absent_node_is_the_cause_even_without_pods() -> None:
     world = World()
     deployed(world, template={"metadata": {"labels": WEB}, "spec": {"nodeName": "worker-7"}})
-    assert world.why("Deployment", "web").cause == "its nodeName is worker-7, and that node does not exist"
+    assert world.why("Deployment", "web").cause.startswith("its nodeName is worker-7, and that node does not exist")
 
 
 def test_a_terminating_namespace_names_the_object_that_holds_it() -> None:

@@ -134,7 +134,7 @@ def test_a_daemon_set_that_suits_no_node_says_which_labels_it_wants() -> None:
     body = spec()
     body["template"]["spec"]["nodeSelector"] = {"disk": "ssd"}
     world.put({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "log"}, "spec": body})
-    assert "no node has the labels disk=ssd" in world.why("DaemonSet", "log").cause
+    assert "nodeSelector.disk=ssd; Node node-1: metadata.labels.disk=<none>" in world.why("DaemonSet", "log").cause
 
 
 def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
