@@ -27,7 +27,7 @@ SSH = (
     "ssh",
     "-Fnone",
     "-oStrictHostKeyChecking=no",
-    "-oUserKnownHostsFile=none",
+    "-oUserKnownHostsFile=/dev/null",
     "-oLogLevel=ERROR",
     "-oBatchMode=yes",
 )
