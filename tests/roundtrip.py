@@ -74,10 +74,10 @@ def _content(document: dict[str, Any]) -> dict[str, Any]:
 
 async def main(directory: Path, files: list[str]) -> bool:
     from tests.integration.clients.conftest import sdk_client
-    from tests.integration.served import Cluster
+    from tests.integration.served import InProcessCluster
 
     counts: Counter[str] = Counter()
-    async with Cluster(directory, 1) as cluster, sdk_client(cluster, "default") as client:
+    async with InProcessCluster(directory, 1) as cluster, sdk_client(cluster, "default") as client:
         for document in (document for file in files for document in manifests(Path(file).read_bytes())):
             if counts.total() % 500 == 499:
                 print(dict(counts), flush=True)

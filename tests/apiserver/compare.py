@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from control.registry import REGISTRY, Resource
 from tests.apiserver.skeletons import EMPTY, RECORDED, added_by_steersman, added_fields, differing_fields, skeletons
 from tests.integration.conformance.conftest import MERGE, TABLE
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 from tests.support.kinds import EXAMPLES, example_of, path_of
 
 ETCD = "http://127.0.0.1:2379"
@@ -56,7 +56,9 @@ EXPECTED = (
 
 
 @asynccontextmanager
-async def kubernetes(program: Path, cluster: Cluster, service_cidrs: str = "10.96.0.0/16") -> AsyncIterator[Rest]:
+async def kubernetes(
+    program: Path, cluster: InProcessCluster, service_cidrs: str = "10.96.0.0/16"
+) -> AsyncIterator[Rest]:
     """Run etcd and kube-apiserver with the member's certificates, and yield the administrator's client."""
     directory = cluster.folder
     key, certificate = directory / "control-1" / "member.key", directory / "control-1" / "member.crt"
@@ -157,7 +159,7 @@ async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
     problems: list[str] = []
     ours: dict[str, Any] = {}
     theirs: dict[str, Any] = {}
-    async with Cluster(directory, 1) as cluster, kubernetes(program, cluster) as real:
+    async with InProcessCluster(directory, 1) as cluster, kubernetes(program, cluster) as real:
         member = cluster.rest()
         await member.until("/api/v1/namespaces/default/serviceaccounts/default", lambda answer: answer.status == 200)
         for index, (version, plural) in enumerate(EXAMPLES | FURTHER_EXAMPLES):

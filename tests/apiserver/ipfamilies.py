@@ -13,7 +13,7 @@ from control.ranges.dualstack import Ipv6Ranges
 from steersman_common.ipfamilies import IPV6_SERVICE_RANGE, family_of
 from tests.apiserver.compare import kubernetes
 from tests.integration.conformance.conftest import MERGE
-from tests.integration.served import Answer, Cluster, Rest
+from tests.integration.served import Answer, InProcessCluster, Rest
 
 PATH = "/api/v1/namespaces/default/services"
 FOUR, SIX = "10.96.0.77", "fd00:10:96::77"
@@ -54,7 +54,7 @@ async def outcomes(rest: Rest) -> dict[str, tuple[object, str]]:
 
 async def compare(program: Path, directory: Path) -> bool:
     async with (
-        Cluster(directory, 1, dual_stack=Ipv6Ranges()) as cluster,
+        InProcessCluster(directory, 1, dual_stack=Ipv6Ranges()) as cluster,
         kubernetes(program, cluster, f"10.96.0.0/16,{IPV6_SERVICE_RANGE}") as real,
     ):
         ours, theirs = await outcomes(cluster.rest()), await outcomes(real)

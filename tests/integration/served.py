@@ -18,6 +18,7 @@ from control.member.member import Member
 from steersman.clock import SystemClock, SystemEntropy
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
+from tests.support.kubeconfig import write_kubeconfig
 
 CLOCK = SystemClock()
 
@@ -117,7 +118,7 @@ class Watch:
         return event["type"], event["object"]["metadata"].get("name", "")
 
 
-class Cluster:
+class InProcessCluster:
     """Members of one cluster in this process; `async with` starts and stops them."""
 
     def __init__(self, folder: Path, size: int, **flags: Any) -> None:
@@ -170,6 +171,11 @@ class Cluster:
         client = Rest(self._rest[member], self.tls(user))
         self.clients.append(client)
         return client
+
+    def kubeconfig(self, namespace: str = "default") -> Path:
+        """The administrator's kubeconfig for the first member."""
+        path = self.folder / f"{namespace}.kubeconfig"
+        return write_kubeconfig(path, self.clients[0].base, self.folder, namespace=namespace)
 
     async def start(self) -> None:
         await asyncio.gather(*(member.start() for member in self.members))

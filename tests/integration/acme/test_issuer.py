@@ -22,7 +22,7 @@ from control.ingress.acme.settings import AcmeSettings
 from control.ingress.acme.storage import Storage
 from steersman import ApiError
 from steersman.types.proxy import ProxyHost
-from tests.integration.served import CLOCK, Cluster
+from tests.integration.served import CLOCK, InProcessCluster
 from tests.patience import until
 from tests.ports import free_ports
 from tests.world.pebble import BLOCKED_HOST, pebble
@@ -114,7 +114,7 @@ async def test_a_new_leader_renews_with_the_same_account_and_keeps_the_back_off(
         tmp_path, (pki.certificate, pki.key), listen="127.0.0.1", validate_at=("127.0.0.1", port), lifetime_s=LIFETIME_S
     ) as ca:
         settings = AcmeSettings("admin@example.com", f"https://127.0.0.1:{ca.port}/dir", pki.ca_certificate)
-        async with serving(proxy, port), Cluster(tmp_path, 3, acme=settings) as cluster:
+        async with serving(proxy, port), InProcessCluster(tmp_path, 3, acme=settings) as cluster:
             running = cluster.members
             await apply(ingress("shop", "shop.example", "broken.example"), ingress("bad", BLOCKED_HOST, LONG_HOST))
             assert server_names(await chain()) == ["shop.example"]

@@ -15,7 +15,7 @@ from control.ca import files
 from control.ca.service_account_keys import ServiceAccountKeys
 from control.config.member import OidcConfig
 from steersman.clock import SystemClock
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 from tests.ports import free_ports
 
 
@@ -63,7 +63,7 @@ class Issuer:
 class Callers:
     """The cluster, seen by whoever shows what."""
 
-    def __init__(self, cluster: Cluster, issuer: Issuer) -> None:
+    def __init__(self, cluster: InProcessCluster, issuer: Issuer) -> None:
         self.cluster = cluster
         self.issuer = issuer
         self.admin: Rest = cluster.rest()
@@ -83,7 +83,7 @@ async def world(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Calle
     issuer = Issuer(folder)
     (folder / "tokens.csv").write_text('hush,joe,7,"dev,ops"\n')
     oidc = OidcConfig(issuer_url=issuer.url, client_id="cluster", groups_claim="groups", ca_pem=issuer.ca_pem)
-    cluster = Cluster(folder, 3, token_auth_file=folder / "tokens.csv", oidc=oidc)
+    cluster = InProcessCluster(folder, 3, token_auth_file=folder / "tokens.csv", oidc=oidc)
     await issuer.start()
     try:
         await cluster.start()

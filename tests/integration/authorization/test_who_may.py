@@ -24,6 +24,7 @@ from tests.copies import quick_steer
 from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
 from tests.patience import PATIENCE_S, wait_until
+from tests.support.kubeconfig import write_kubeconfig
 
 POLICY = """
 apiVersion: audit.k8s.io/v1
@@ -58,34 +59,7 @@ class Plane(ControlPlane):
 
     def kubectl(self, binary: Path, user: str, *words: str, given: str = "") -> subprocess.CompletedProcess[str]:
         config = self.folder / f"{user}.kubeconfig"
-        config.write_text(
-            json.dumps(
-                {
-                    "apiVersion": "v1",
-                    "kind": "Config",
-                    "current-context": "c",
-                    "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-                    "clusters": [
-                        {
-                            "name": "c",
-                            "cluster": {
-                                "server": f"https://{self.members[0].rest}",
-                                "certificate-authority": str(self.folder / "ca" / "ca.crt"),
-                            },
-                        }
-                    ],
-                    "users": [
-                        {
-                            "name": "u",
-                            "user": {
-                                "client-certificate": str(self.folder / f"{user}.crt"),
-                                "client-key": str(self.folder / f"{user}.key"),
-                            },
-                        }
-                    ],
-                }
-            )
-        )
+        write_kubeconfig(config, f"https://{self.members[0].rest}", self.folder, user)
         argv = [str(binary), "--kubeconfig", str(config), "--cache-dir", str(self.folder / "cache"), *words]
         return subprocess.run(argv, capture_output=True, text=True, input=given, timeout=PATIENCE_S, check=False)
 

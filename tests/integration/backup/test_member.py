@@ -15,7 +15,7 @@ from control.store.encryption import key_ids_on_disk
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2
 from steersman_common import snapshots
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 
 HOUR = 3600
 START = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
@@ -24,7 +24,7 @@ START = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 async def test_snapshots_are_saved_when_due_and_only_the_oldest_are_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with Cluster(tmp_path, 1) as cluster:
+    async with InProcessCluster(tmp_path, 1) as cluster:
         (member,) = cluster.members
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"k": "v"}}
         await member.client.create(secret, namespace="default")
@@ -62,14 +62,14 @@ async def test_snapshots_are_saved_when_due_and_only_the_oldest_are_deleted(
 
 
 async def test_an_image_whose_contents_are_gone_is_listed_as_missing(tmp_path: Path) -> None:
-    async with Cluster(tmp_path, 1) as cluster:
+    async with InProcessCluster(tmp_path, 1) as cluster:
         await cluster.members[0]._images.names.put(NamedImage("docker.io/library/web", "v1", f"sha256:{'0' * 64}"))
         (image,) = (await cluster.rest().get("/v2/_images")).json
         assert image["missing"] is True
 
 
 async def test_a_scheduled_snapshot_has_the_latest_state_and_no_history(tmp_path: Path) -> None:
-    async with Cluster(tmp_path, 1) as cluster:
+    async with InProcessCluster(tmp_path, 1) as cluster:
         (member,) = cluster.members
         for state in ("replaced-state", "previous-state", "latest-state"):
             document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"k": state}}

@@ -22,7 +22,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
-from tests.integration.served import CLOCK, Cluster
+from tests.integration.served import CLOCK, InProcessCluster
 from tests.patience import PATIENCE_S
 from tests.restic import create_repository
 
@@ -32,7 +32,7 @@ PASSWORD = "correct horse"
 class Scheduled:
     """A cluster of one member, and a repository."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: InProcessCluster) -> None:
         self.cluster = cluster
         self.repository = cluster.folder / "repository"
         create_repository(self.repository, PASSWORD)
@@ -99,7 +99,7 @@ async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIte
     monkeypatch.setattr(settings, "TEMPORARY", ())
     monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    async with Cluster(tmp_path, 1) as cluster:
+    async with InProcessCluster(tmp_path, 1) as cluster:
         yield Scheduled(cluster)
 
 

@@ -5,53 +5,27 @@ from __future__ import annotations
 import gc
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
-import yaml
 
 from steersman import AsyncClient
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
+from tests.support.kubeconfig import write_kubeconfig
 
 
-def kubeconfig(cluster: Cluster, namespace: str, user: str = "admin") -> dict[str, Any]:
-    """A kubeconfig that names files, for one user and namespace."""
-    folder = cluster.folder
-    return {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "current-context": "c",
-        "clusters": [
-            {
-                "name": "c",
-                "cluster": {"server": cluster.clients[0].base, "certificate-authority": str(folder / "ca" / "ca.crt")},
-            }
-        ],
-        "users": [
-            {
-                "name": "u",
-                "user": {"client-certificate": str(folder / f"{user}.crt"), "client-key": str(folder / f"{user}.key")},
-            }
-        ],
-        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u", "namespace": namespace}}],
-    }
-
-
-def sdk_client(cluster: Cluster, namespace: str) -> AsyncClient:
+def sdk_client(cluster: InProcessCluster, namespace: str) -> AsyncClient:
     """Connect Steersman's own client as the administrator."""
-    path = cluster.folder / f"{namespace}.kubeconfig"
-    path.write_text(yaml.safe_dump(kubeconfig(cluster, namespace)))
-    return AsyncClient.connect(path=path)
+    return AsyncClient.connect(path=cluster.kubeconfig(namespace))
 
 
 @pytest.fixture(scope="session")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
-    async with Cluster(tmp_path_factory.mktemp("clients"), 1) as one:
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[InProcessCluster]:
+    async with InProcessCluster(tmp_path_factory.mktemp("clients"), 1) as one:
         yield one
 
 
 @pytest.fixture(scope="session")
-async def rest(cluster: Cluster) -> Rest:
+async def rest(cluster: InProcessCluster) -> Rest:
     """The administrator."""
     return cluster.rest()
 
@@ -65,11 +39,9 @@ async def namespace(rest: Rest) -> AsyncIterator[str]:
 
 
 @pytest.fixture
-def config(cluster: Cluster, namespace: str, tmp_path: Path) -> Path:
+def config(cluster: InProcessCluster, namespace: str, tmp_path: Path) -> Path:
     """A kubeconfig's path."""
-    path = tmp_path / "kubeconfig"
-    path.write_text(yaml.safe_dump(kubeconfig(cluster, namespace)))
-    return path
+    return write_kubeconfig(tmp_path / "kubeconfig", cluster.clients[0].base, cluster.folder, namespace=namespace)
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from kubernetes.client.rest import ApiException
 from kubernetes.leaderelection import electionconfig, leaderelection
 from kubernetes.leaderelection.resourcelock.leaselock import LeaseLock
 
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 from tests.patience import PATIENCE_S
 
 DEFINITION: dict[str, Any] = {
@@ -142,7 +142,7 @@ async def test_objects_are_created_patched_in_every_way_and_deleted(api: client.
 
 
 async def test_lists_are_paged_and_watches_resume_and_tell_what_is_forgotten(
-    api: client.ApiClient, cluster: Cluster, namespace: str
+    api: client.ApiClient, cluster: InProcessCluster, namespace: str
 ) -> None:
     core = client.CoreV1Api(api)
 
@@ -247,7 +247,7 @@ async def test_the_dynamic_client_finds_kinds_and_speaks_of_custom_ones(api: cli
 
 
 async def test_a_service_account_gets_tokens_and_reviews_tell_what_it_may(
-    api: client.ApiClient, cluster: Cluster, namespace: str, tmp_path: Path
+    api: client.ApiClient, cluster: InProcessCluster, namespace: str, tmp_path: Path
 ) -> None:
     def work() -> None:
         core, rbac = client.CoreV1Api(api), client.RbacAuthorizationV1Api(api)

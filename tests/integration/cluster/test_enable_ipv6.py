@@ -9,12 +9,12 @@ import pytest
 from control.member import peerversions
 from control.ranges import dualstack
 from steersman import ApiError
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 from tests.patience import until
 
 
 async def test_a_member_that_is_too_old_is_named(tmp_path: Path) -> None:
-    async with Cluster(tmp_path, 2) as cluster:
+    async with InProcessCluster(tmp_path, 2) as cluster:
         member = cluster.members[0]
         await until(lambda: len(member.members.announced) == 2, "both members are known")
         await peerversions.require(member._link, member.members, "control-1", dualstack.SINCE_VERSION)

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from steersman.clock import SystemEntropy
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
+from tests.support.objects import pod
 
 MERGE = "application/merge-patch+json"
 STRATEGIC = "application/strategic-merge-patch+json"
@@ -18,14 +19,14 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
 @pytest.fixture(scope="session")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[InProcessCluster]:
     """One member for all tests of this folder."""
-    async with Cluster(tmp_path_factory.mktemp("conformance"), 1) as one:
+    async with InProcessCluster(tmp_path_factory.mktemp("conformance"), 1) as one:
         yield one
 
 
 @pytest.fixture(scope="session")
-async def api(cluster: Cluster) -> Api:
+async def api(cluster: InProcessCluster) -> Api:
     """The administrator."""
     return Api(cluster.rest())
 
@@ -79,15 +80,10 @@ def unique(prefix: str) -> str:
     return f"{prefix}-{SystemEntropy().token(6).lower()}"
 
 
-def pod(name: str, **spec: Any) -> dict[str, Any]:
+def unstarted_pod(name: str, **spec: Any) -> dict[str, Any]:
     """A pod that nobody starts: there is no node."""
     container = {"name": "main", "image": "registry.example/app:1", "resources": spec.pop("resources", {})}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name, "labels": spec.pop("labels", {"app": name})},
-        "spec": {"containers": [container], "terminationGracePeriodSeconds": 0, **spec},
-    }
+    return pod(name, container=container, **{"labels": {"app": name}, "terminationGracePeriodSeconds": 0, **spec})
 
 
 def template(**labels: str) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from tests.integration.conformance.conftest import APPLY, STRATEGIC, Api, pod
+from tests.integration.conformance.conftest import APPLY, STRATEGIC, Api, unstarted_pod
 from tests.integration.conformance.objects import deployment
 
 
@@ -45,7 +45,7 @@ async def test_apply_creates_and_every_applier_owns_what_it_said(api: Api, names
 
 async def test_apply_leaves_the_status_to_its_subresource(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods/test-pod"
-    document = pod("test-pod")
+    document = unstarted_pod("test-pod")
     del document["metadata"]["labels"]
     await api.patch(f"{path}?fieldManager=apply_test", document, APPLY, 201)
     status = {

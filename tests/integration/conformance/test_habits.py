@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.integration.conformance.conftest import Api, pod, unique
+from tests.integration.conformance.conftest import Api, unique, unstarted_pod
 from tests.support.kinds import EXAMPLES, example_of, path_of, resources
 
 CREATED_BY_UPDATE = {
@@ -127,7 +127,11 @@ async def test_a_deletion_answers_the_object_or_a_status_with_its_revision(
     written: bool,
 ) -> None:
     path = f"/api/v1/namespaces/{namespace}/{plural}"
-    document = pod("x", nodeName="absent", terminationGracePeriodSeconds=30) if plural == "pods" else {"metadata": {}}
+    document = (
+        unstarted_pod("x", nodeName="absent", terminationGracePeriodSeconds=30)
+        if plural == "pods"
+        else {"metadata": {}}
+    )
     document["metadata"] |= {"name": "x", "finalizers": [HELD] if held else []}
     await api.post(path, document)
     if going:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from tests.integration.conformance.conftest import TABLE, Api, pod, template
-from tests.integration.served import Cluster, Watch, config_map
+from tests.integration.conformance.conftest import TABLE, Api, template, unstarted_pod
+from tests.integration.served import InProcessCluster, Watch, config_map
 from tests.patience import PATIENCE_S
 
 LABEL = "watch-this-configmap"
@@ -127,7 +127,7 @@ async def test_a_list_comes_in_chunks_of_one_revision(api: Api, namespace: str) 
 
 
 async def test_a_forgotten_list_can_be_continued_at_another_revision(
-    api: Api, cluster: Cluster, namespace: str
+    api: Api, cluster: InProcessCluster, namespace: str
 ) -> None:
     path = f"/api/v1/namespaces/{namespace}/podtemplates"
     for number in range(40):
@@ -161,7 +161,7 @@ async def test_a_forgotten_list_can_be_continued_at_another_revision(
 
 async def test_tables_have_rows_of_as_many_cells_as_columns(api: Api, namespace: str) -> None:
     pods = f"/api/v1/namespaces/{namespace}/pods"
-    await api.post(pods, pod("pod-1"))
+    await api.post(pods, unstarted_pod("pod-1"))
     old = TABLE.replace("v=v1;", "v=v1beta1;")
     for accept in (TABLE, old, f"{TABLE},{old},application/json"):
         table = await api.get(f"{pods}/pod-1", Accept=accept)

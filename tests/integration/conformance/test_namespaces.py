@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.integration.conformance.conftest import STRATEGIC, Api, pod, unique
+from tests.integration.conformance.conftest import STRATEGIC, Api, unique, unstarted_pod
 from tests.integration.conformance.objects import until
 
 
@@ -44,7 +44,7 @@ async def test_deleting_a_namespace_removes_what_is_in_it(api: Api) -> None:
         await until(api, f"{path}/serviceaccounts/default", lambda status, _: status == 200)
         await until(api, f"{path}/configmaps/kube-root-ca.crt", lambda status, _: status == 200)
         if not again:
-            await api.post(f"{path}/pods", pod("test-pod"))
+            await api.post(f"{path}/pods", unstarted_pod("test-pod"))
             await api.post(
                 f"{path}/services", {"metadata": {"name": "test-service"}, "spec": {"ports": [{"port": 80}]}}
             )

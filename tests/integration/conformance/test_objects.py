@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 
-from tests.integration.conformance.conftest import STRATEGIC, Api, pod, unique
+from tests.integration.conformance.conftest import STRATEGIC, Api, unique, unstarted_pod
 from tests.integration.conformance.objects import until
 
 
@@ -105,7 +105,7 @@ async def test_services_change_type_and_go_as_a_collection(api: Api, namespace: 
 
 async def test_pods_keep_their_spec_and_take_status(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods"
-    made = await api.post(path, pod("p", activeDeadlineSeconds=30))
+    made = await api.post(path, unstarted_pod("p", activeDeadlineSeconds=30))
     assert made["status"]["phase"] == "Pending"
     assert made["status"]["qosClass"] == "BestEffort"
     found = await api.patch(f"{path}/p", {"spec": {"activeDeadlineSeconds": 5}}, STRATEGIC)
@@ -127,19 +127,19 @@ async def test_pods_keep_their_spec_and_take_status(api: Api, namespace: str) ->
 
 async def test_a_pod_must_name_a_runtime_class_that_there_is(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods"
-    status = await api.post(path, pod("p", runtimeClassName="absent"), 403)
+    status = await api.post(path, unstarted_pod("p", runtimeClassName="absent"), 403)
     assert 'pod rejected: RuntimeClass "absent" not found' in status["message"]
     name = unique("runtime")
     overhead = {"podFixed": {"cpu": "100m"}}
     classes = "/apis/node.k8s.io/v1/runtimeclasses"
     await api.post(classes, {"metadata": {"name": name}, "handler": "runc", "overhead": overhead})
-    assert (await api.post(path, pod("p", runtimeClassName=name)))["spec"]["overhead"] == {"cpu": "100m"}
+    assert (await api.post(path, unstarted_pod("p", runtimeClassName=name)))["spec"]["overhead"] == {"cpu": "100m"}
     await api.gone(f"{classes}/{name}")
 
 
 async def test_unsafe_sysctls_have_valid_names(api: Api, namespace: str) -> None:
     sysctls = [{"name": name, "value": "1"} for name in ("foo-", "kernel.shmmax", "safe-and-unsafe", "bar..")]
-    body = pod("p", securityContext={"sysctls": sysctls})
+    body = unstarted_pod("p", securityContext={"sysctls": sysctls})
     status = await api.post(f"/api/v1/namespaces/{namespace}/pods", body, 422)
     assert 'spec.securityContext.sysctls[0].name: Invalid value: "foo-"' in status["message"]
     assert 'spec.securityContext.sysctls[3].name: Invalid value: "bar.."' in status["message"]
@@ -163,7 +163,7 @@ async def test_a_budget_is_scaled_through_its_status_and_an_eviction_asks_it(api
     spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": "p"}}}
     await api.post(budgets, {"metadata": {"name": "b"}, "spec": spec})
     await until(api, f"{budgets}/b", lambda _, found: found["status"].get("observedGeneration") == 1)
-    await api.post(f"{root}/pods", pod("p"))
+    await api.post(f"{root}/pods", unstarted_pod("p"))
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p", "namespace": namespace}}
     dry = await api.rest.ask("POST", f"{root}/pods/p/eviction?dryRun=All", eviction)
     assert dry.status in (201, 429)
@@ -244,7 +244,7 @@ async def test_a_deletion_that_finds_another_object_is_refused(api: Api, namespa
 async def test_a_policy_refuses_a_connection_to_a_pod(api: Api, namespace: str) -> None:
     policies = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
     name, pods = unique("p"), f"/api/v1/namespaces/{namespace}/pods"
-    await api.post(pods, pod("p"))
+    await api.post(pods, unstarted_pod("p"))
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CONNECT"], "resources": ["pods/attach"]}
     refused = f"request.namespace != '{namespace}' || object.container == 'b'"
     spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": refused, "message": "no"}]}

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.integration.conformance.conftest import JSON_PATCH, MERGE, Api, pod, unique
+from tests.integration.conformance.conftest import JSON_PATCH, MERGE, Api, unique, unstarted_pod
 
 HELD = "example.com/held"
 
@@ -33,7 +33,7 @@ async def test_a_pod_takes_the_place_of_one_of_lower_priority(api: Api, namespac
 
     async def create(who: str, **spec: Any) -> None:
         here = {"nodeSelector": {"only": name}, "tolerations": [{"operator": "Exists"}]}
-        document = pod(who, resources={"limits": {"example.com/place": "1"}}, **here, **spec)
+        document = unstarted_pod(who, resources={"limits": {"example.com/place": "1"}}, **here, **spec)
         document["metadata"]["finalizers"] = [HELD]
         await api.post(pods, document)
 

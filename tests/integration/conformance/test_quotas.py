@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.integration.conformance.conftest import STRATEGIC, Api, pod, template
+from tests.integration.conformance.conftest import STRATEGIC, Api, template, unstarted_pod
 from tests.integration.conformance.objects import until
 
 
@@ -90,7 +90,7 @@ async def test_a_quota_bounds_pods_and_their_requests(api: Api, namespace: str) 
     path = await quota(api, namespace, hard=HARD)
     requests = {"cpu": "500m", "memory": "252Mi", "ephemeral-storage": "30Gi", "example.com/dongle": "2"}
     limits = {"example.com/dongle": "2"}
-    await api.post(f"{root}/pods", pod("fits", resources={"requests": requests, "limits": limits}))
+    await api.post(f"{root}/pods", unstarted_pod("fits", resources={"requests": requests, "limits": limits}))
     used = (await api.get(path))["status"]["used"]
     expected = {
         "pods": "1",
@@ -100,14 +100,16 @@ async def test_a_quota_bounds_pods_and_their_requests(api: Api, namespace: str) 
         "requests.example.com/dongle": "2",
     }
     assert used.items() >= expected.items()
-    big = pod("big", resources={"requests": {"cpu": "600m", "memory": "100Mi", "ephemeral-storage": "1Gi"}})
+    big = unstarted_pod("big", resources={"requests": {"cpu": "600m", "memory": "100Mi", "ephemeral-storage": "1Gi"}})
     status = await api.post(f"{root}/pods", big, 403)
     assert status["reason"] == "Forbidden"
     assert "exceeded quota: quota, requested: cpu=600m, used: cpu=500m, limited: cpu=1" in status["message"]
     dongle = {"cpu": "100m", "memory": "1Mi", "ephemeral-storage": "1Gi", "example.com/dongle": "2"}
-    status = await api.post(f"{root}/pods", pod("dongles", resources={"requests": dongle, "limits": limits}), 403)
+    status = await api.post(
+        f"{root}/pods", unstarted_pod("dongles", resources={"requests": dongle, "limits": limits}), 403
+    )
     assert "requests.example.com/dongle=2" in status["message"]
-    status = await api.post(f"{root}/pods", pod("silent"), 403)
+    status = await api.post(f"{root}/pods", unstarted_pod("silent"), 403)
     assert "must specify" in status["message"]
     change = {"spec": {"containers": [{"name": "main", "resources": {"requests": {"cpu": "100m"}}}]}}
     await api.patch(f"{root}/pods/fits", change, STRATEGIC, 422)
@@ -130,8 +132,8 @@ async def test_scopes_choose_the_pods_that_count(
 ) -> None:
     path = await quota(api, namespace, hard={"pods": "5"}, scopes=[scope])
     pods = f"/api/v1/namespaces/{namespace}/pods"
-    await api.post(pods, pod("outside", **outside))
-    await api.post(pods, pod("inside", **inside))
+    await api.post(pods, unstarted_pod("outside", **outside))
+    await api.post(pods, unstarted_pod("inside", **inside))
     await until(api, path, lambda _, found: found["status"]["used"] == {"pods": "1"})
     await api.delete(f"{pods}/inside")
     await until(api, path, lambda _, found: found["status"]["used"] == {"pods": "0"})
@@ -161,17 +163,17 @@ async def test_limits_fill_in_and_refuse(api: Api, namespace: str) -> None:
         "defaultRequest": {"cpu": "100m", "memory": "200Mi", "ephemeral-storage": "200Gi"},
     }
     await api.post(f"{root}/limitranges", {"metadata": {"name": "limits"}, "spec": {"limits": [limit]}})
-    made = await api.post(f"{root}/pods", pod("none"))
+    made = await api.post(f"{root}/pods", unstarted_pod("none"))
     resources = made["spec"]["containers"][0]["resources"]
     assert resources == {"limits": limit["default"], "requests": limit["defaultRequest"]}
     partial = {"requests": {"cpu": "300m", "memory": "150Mi"}, "limits": {"cpu": "300m"}}
-    made = await api.post(f"{root}/pods", pod("partial", resources=partial))
+    made = await api.post(f"{root}/pods", unstarted_pod("partial", resources=partial))
     resources = made["spec"]["containers"][0]["resources"]
     assert resources["limits"] == {**limit["default"], "cpu": "300m"}
     assert resources["requests"] == {"cpu": "300m", "memory": "150Mi", "ephemeral-storage": "200Gi"}
     small = {"requests": {"cpu": "10m", "memory": "50Mi", "ephemeral-storage": "50Gi"}}
-    status = await api.post(f"{root}/pods", pod("small", resources=small), 403)
+    status = await api.post(f"{root}/pods", unstarted_pod("small", resources=small), 403)
     assert "minimum cpu usage per Container is 50m" in status["message"]
     large = {"requests": {"cpu": "600m"}, "limits": {"cpu": "600m"}}
-    status = await api.post(f"{root}/pods", pod("large", resources=large), 403)
+    status = await api.post(f"{root}/pods", unstarted_pod("large", resources=large), 403)
     assert "maximum cpu usage per Container is 500m" in status["message"]

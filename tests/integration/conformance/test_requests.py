@@ -13,9 +13,9 @@ from urllib.parse import quote
 import pytest
 import yaml
 
-from tests.integration.conformance.conftest import JSON_PATCH, MERGE, STRATEGIC, TABLE, Api, pod, template
+from tests.integration.conformance.conftest import JSON_PATCH, MERGE, STRATEGIC, TABLE, Api, template, unstarted_pod
 from tests.integration.conformance.custom import define, drop
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 
 NO_TOKEN = "none-of-ours"
 
@@ -41,7 +41,7 @@ def refusal(limit: int, token: str, revision: str, match: str, forgotten: str) -
     return ""
 
 
-async def test_options_of_lists_go_together_or_not(api: Api, cluster: Cluster, namespace: str) -> None:
+async def test_options_of_lists_go_together_or_not(api: Api, cluster: InProcessCluster, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/podtemplates"
     forgotten = ""
     for number in range(10):
@@ -155,7 +155,7 @@ async def test_any_number_of_patches_at_once_succeed(api: Api, namespace: str) -
 
 async def test_an_eviction_that_only_tries_evicts_nobody(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/pods"
-    await api.post(path, pod("p"))
+    await api.post(path, unstarted_pod("p"))
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p", "namespace": namespace}}
     await api.post(f"{path}/p/eviction", {**eviction, "deleteOptions": {"dryRun": ["All"]}})
     await api.get(f"{path}/p")

@@ -13,7 +13,7 @@ from aiohttp import web
 
 from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 from tests.ports import free_ports
 
 CLOCK = SystemClock()
@@ -65,14 +65,14 @@ class Webhook:
 
 
 @pytest.fixture(scope="module")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[InProcessCluster]:
     """One member for a module's tests."""
-    async with Cluster(tmp_path_factory.mktemp("member"), 1) as one:
+    async with InProcessCluster(tmp_path_factory.mktemp("member"), 1) as one:
         yield one
 
 
 @pytest.fixture(scope="module")
-async def api(cluster: Cluster) -> Rest:
+async def api(cluster: InProcessCluster) -> Rest:
     """The administrator."""
     return cluster.rest()
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 
 SERVICES = "/apis/apiregistration.k8s.io/v1/apiservices"
 AUTOSCALER = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
@@ -18,9 +18,9 @@ AT = "2026-01-01T00:00:00Z"
 
 
 @pytest.fixture(scope="module")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[InProcessCluster]:
     """A member that looks at its autoscalers every second."""
-    async with Cluster(tmp_path_factory.mktemp("member"), 1, autoscaler_sync_s=1.0) as one:
+    async with InProcessCluster(tmp_path_factory.mktemp("member"), 1, autoscaler_sync_s=1.0) as one:
         yield one
 
 
@@ -49,7 +49,9 @@ class Adapter:
         return web.json_response({"kind": "MetricValueList", "items": [item]})
 
 
-async def test_the_autoscaler_decides_by_what_an_adapter_reports(cluster: Cluster, api: Any, webhook: Any) -> None:
+async def test_the_autoscaler_decides_by_what_an_adapter_reports(
+    cluster: InProcessCluster, api: Any, webhook: Any
+) -> None:
     adapter = Adapter()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(webhook.folder / "hook.crt", webhook.folder / "hook.key")

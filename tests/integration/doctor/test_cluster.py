@@ -18,7 +18,7 @@ from steersman.client import AsyncClient
 from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport
 from steersman_cli.doctor import cluster, endpoints, proxies
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
@@ -44,7 +44,7 @@ def _patient(monkeypatch):
 @pytest.fixture(scope="module")
 async def config(tmp_path_factory):
     folder = tmp_path_factory.mktemp("doctor")
-    async with Cluster(folder, 1, service_cidr="172.24.0.0/16", dns_ip="172.24.0.10") as running:
+    async with InProcessCluster(folder, 1, service_cidr="172.24.0.0/16", dns_ip="172.24.0.10") as running:
         member = running.members[0].config
         yield configuration.ClusterConfig(
             "test",

@@ -16,6 +16,7 @@ from tests.integration import processes
 from tests.integration.fuzz.conftest import RestMember
 from tests.integration.fuzz.parsers import field
 from tests.patience import wait_until
+from tests.support.objects import pod
 
 PODS = "/api/v1/namespaces/default/pods"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -30,10 +31,6 @@ def send(member: RestMember, method: str, path: str, body: Any, media: str = JSO
     data = body if isinstance(body, bytes) else json.dumps(body, separators=(",", ":")).encode()
     status, answer = member.ask(method, path, data, {"Content-Type": media})
     return status, answer.decode()
-
-
-def pod(containers: int) -> dict[str, Any]:
-    return {"metadata": {"name": "a"}, "spec": {"containers": [{}] * containers}}
 
 
 def ingress(paths: list[str], hosts: int = 0) -> dict[str, Any]:
@@ -77,9 +74,9 @@ LONG_KEY = b'{"' + b"x" * 1_000_000 + b'":[' + b'{"a":1,"a":1},' * 15_000 + b"1]
 REFUSALS = {
     "CEL text": (DEFINITIONS, definition("a", LONG_RULES), JSON, 422, "total 300120 characters"),
     "a long key": (f"{CONFIG_MAPS}?fieldValidation=Strict", LONG_KEY, JSON, 400, "strict decoding error"),
-    "300,000 containers": (PODS, pod(300_000), JSON, 413, "more than 200000 fields"),
-    "30,000 containers": (PODS, pod(30_000), JSON, 413, "'containers' has 30000 objects"),
-    "1,000 invalid containers": (PODS, pod(1_000), JSON, 422, "only the first 100 errors"),
+    "300,000 containers": (PODS, pod(containers=[{}] * 300_000), JSON, 413, "more than 200000 fields"),
+    "30,000 containers": (PODS, pod(containers=[{}] * 30_000), JSON, 413, "'containers' has 30000 objects"),
+    "1,000 invalid containers": (PODS, pod(containers=[{}] * 1_000), JSON, 422, "only the first 100 errors"),
     "protobuf fields": (PODS, PROTOBUF_POD, "application/vnd.kubernetes.protobuf", 413, "more than 200000 fields"),
     "nested YAML": (CONFIG_MAPS, b"- " * 200_000 + b"a", "application/yaml", 400, "nested too deep"),
     "large expressions": (INGRESSES, ingress([rf"/{n}\pL{{200}}" for n in range(300)]), JSON, 403, "is too large"),

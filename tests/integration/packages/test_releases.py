@@ -14,6 +14,7 @@ from steersman import Client
 from tests.integration.api.conftest import control  # noqa: F401 - a fixture
 from tests.integration.packages.conftest import SAMPLE
 from tests.patience import PATIENCE_S, wait_until
+from tests.support.kubeconfig import write_kubeconfig
 
 STEER = Path(sys.executable).with_name("steer")
 CHART = f"{shlex.quote(str(SAMPLE))} --skip-crds --create-namespace --disable-openapi-validation"
@@ -33,12 +34,7 @@ COMMANDS = (
 
 @pytest.fixture
 def client(control, tmp_path):  # noqa: F811
-    user = {"client-certificate": f"{control.folder}/admin.crt", "client-key": f"{control.folder}/admin.key"}
-    server = {"server": f"https://{control.members[0].rest}", "certificate-authority": f"{control.folder}/ca/ca.crt"}
-    kubeconfig = {"apiVersion": "v1", "kind": "Config", "current-context": "test"}
-    for kind, entry in {"cluster": server, "user": user, "context": {"cluster": "test", "user": "test"}}.items():
-        kubeconfig[f"{kind}s"] = [{"name": "test", kind: entry}]
-    (tmp_path / "STEERSMAN_CONFIG").write_text(json.dumps(kubeconfig))
+    write_kubeconfig(tmp_path / "STEERSMAN_CONFIG", f"https://{control.members[0].rest}", control.folder)
     with Client.connect() as client:
         yield client
 

@@ -10,7 +10,7 @@ import pytest
 
 from steersman import config as configuration
 from steersman.config import ClusterConfig
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 from tests.interruptions import run
 
 
@@ -20,14 +20,14 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="session")
-async def cluster(folder: Path) -> AsyncIterator[Cluster]:
+async def cluster(folder: Path) -> AsyncIterator[InProcessCluster]:
     """One member for all tests of this folder."""
-    async with Cluster(folder, 1, audit_log_path=str(folder / "audit.log")) as one:
+    async with InProcessCluster(folder, 1, audit_log_path=str(folder / "audit.log")) as one:
         yield one
 
 
 @pytest.fixture(scope="session")
-async def rest(cluster: Cluster) -> Rest:
+async def rest(cluster: InProcessCluster) -> Rest:
     """The administrator."""
     return cluster.rest()
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
@@ -78,7 +78,7 @@ async def measured(prometheus: str, tmp_path_factory: Any) -> AsyncIterator[Any]
     folder: Path = tmp_path_factory.mktemp("measured")
     rules = folder / "metrics.yaml"
     rules.write_text(yaml.safe_dump({"prometheus": prometheus, **RULES}))
-    async with Cluster(folder, 1, autoscaler_metrics=rules) as one:
+    async with InProcessCluster(folder, 1, autoscaler_metrics=rules) as one:
         rest = one.rest()
         for name, app in (("web.1", "web"), ("db", "db"), ("young", "web")):
             spec = {"containers": [{"name": "c", "image": "i"}]}
@@ -211,6 +211,6 @@ async def test_a_prometheus_that_is_dead_is_no_list_of_nothing(tmp_path_factory:
     folder: Path = tmp_path_factory.mktemp("dead")
     (port,) = free_ports(1)
     (folder / "metrics.yaml").write_text(json.dumps({"prometheus": f"http://127.0.0.1:{port}", **RULES}))
-    async with Cluster(folder, 1, autoscaler_metrics=folder / "metrics.yaml") as one:
+    async with InProcessCluster(folder, 1, autoscaler_metrics=folder / "metrics.yaml") as one:
         answer = await one.rest().get(f"{EXTERNAL}/v1beta1/namespaces/default/queue_messages")
         assert (answer.status, f"cannot query Prometheus at http://127.0.0.1:{port}" in answer.message) == (503, True)

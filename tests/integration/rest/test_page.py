@@ -28,7 +28,7 @@ from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.dashboardserver import DashboardServer
 from steersman_cli.framework.session import Session
 from tests.browser import AXE, LAUNCH, SERIOUS_VIOLATIONS, record_faults
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 from tests.patience import PATIENCE_S
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -39,7 +39,9 @@ Open = Callable[..., Any]
 
 
 @asynccontextmanager
-async def proxied(cluster: Cluster, user: str = "admin", *, read_only: bool = False) -> AsyncIterator[DashboardServer]:
+async def proxied(
+    cluster: InProcessCluster, user: str = "admin", *, read_only: bool = False
+) -> AsyncIterator[DashboardServer]:
     server, tls, folder = cluster.rest().base, cluster.tls(user), cluster.folder
     files = folder / "ca" / "ca.crt", folder / f"{user}.crt", folder / f"{user}.key"
     config = folder / f"dashboard-{user}.yaml"
@@ -62,7 +64,7 @@ async def browser() -> AsyncIterator[Any]:
 
 
 @pytest.fixture
-async def opened(cluster: Cluster, browser: Any) -> AsyncIterator[Open]:
+async def opened(cluster: InProcessCluster, browser: Any) -> AsyncIterator[Open]:
     """Opens the page, signed in; nothing in it may fail, and nothing of an object may run."""
     faults: list[str] = []
 
@@ -205,7 +207,7 @@ async def test_objects_are_shown_as_yaml_that_says_the_same(opened: Open) -> Non
     assert yaml.safe_load(shown) == document
 
 
-async def test_a_read_only_dashboard_needs_the_code_and_allows_no_change(cluster: Cluster) -> None:
+async def test_a_read_only_dashboard_needs_the_code_and_allows_no_change(cluster: InProcessCluster) -> None:
     async with (
         proxied(cluster, read_only=True) as proxy,
         aiohttp.ClientSession(f"http://127.0.0.1:{proxy.port}") as session,
@@ -367,7 +369,9 @@ async def test_commands_run_with_the_users_own_permissions(opened: Open) -> None
         await page.locator(".row", has_text="dora").get_by_text("Revoked").wait_for()
 
 
-async def test_actions_and_terminals_need_the_key_and_the_dashboards_own_origin(cluster: Cluster, rest: Rest) -> None:
+async def test_actions_and_terminals_need_the_key_and_the_dashboards_own_origin(
+    cluster: InProcessCluster, rest: Rest
+) -> None:
     node = await rest.made("/api/v1/nodes", {"metadata": {"name": "guarded"}})
     target = {"apiVersion": "v1", "kind": "Node", "name": "guarded", "uid": node["metadata"]["uid"]}
     async with proxied(cluster) as proxy, aiohttp.ClientSession(f"http://127.0.0.1:{proxy.port}") as session:
@@ -406,7 +410,7 @@ async def test_actions_and_terminals_need_the_key_and_the_dashboards_own_origin(
         assert (await rest.get("/api/v1/nodes/guarded")).status == 404
 
 
-async def test_another_account_cannot_use_the_code_from_the_browsers_command_line(cluster: Cluster) -> None:
+async def test_another_account_cannot_use_the_code_from_the_browsers_command_line(cluster: InProcessCluster) -> None:
     async def sign_in(uid: int) -> int:
         os.seteuid(uid)  # a socket belongs to the account that creates it
         try:
@@ -435,7 +439,7 @@ async def test_another_account_cannot_use_the_code_from_the_browsers_command_lin
         "GET /version HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}\r\nUpgrade: websocket\r\n\r\n",
     ],
 )
-async def test_no_second_request_of_a_connection_gets_past_the_proxy(cluster: Cluster, first: str) -> None:
+async def test_no_second_request_of_a_connection_gets_past_the_proxy(cluster: InProcessCluster, first: str) -> None:
     second = "GET /api/v1/namespaces HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
     async with proxied(cluster) as proxy:
         reader, writer = await asyncio.open_connection("127.0.0.1", proxy.port)
@@ -446,7 +450,9 @@ async def test_no_second_request_of_a_connection_gets_past_the_proxy(cluster: Cl
     assert b"NamespaceList" not in received
 
 
-async def test_steer_ui_prints_an_address_until_it_is_interrupted(cluster: Cluster, rest: Rest, tmp_path: Path) -> None:
+async def test_steer_ui_prints_an_address_until_it_is_interrupted(
+    cluster: InProcessCluster, rest: Rest, tmp_path: Path
+) -> None:
     folder = cluster.folder
     files = folder / "ca" / "ca.crt", folder / "admin.crt", folder / "admin.key"
     configuration.save(ClusterConfig("tried", ("127.0.0.1:1",), *files, server=rest.base), tmp_path / "config.yaml")

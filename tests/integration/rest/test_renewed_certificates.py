@@ -12,14 +12,14 @@ from steersman.clock import SystemClock
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
 from tests.hostclock import HostClock
-from tests.integration.served import Cluster, config_map
+from tests.integration.served import InProcessCluster, config_map
 
 FUTURE = HostClock(SystemClock())
 FUTURE.ahead_s = 86400
 
 
 async def test_a_client_uses_a_certificate_that_was_renewed_on_its_disk(tmp_path: Path) -> None:
-    async with Cluster(tmp_path, 1) as cluster:
+    async with InProcessCluster(tmp_path, 1) as cluster:
         certificate, address = tmp_path / "admin.crt", cluster.members[0].config.grpc_listen
         files.renew_user(certificate, tmp_path / "ca", FUTURE)
         config = ClusterConfig("test", (address,), tmp_path / "ca/ca.crt", certificate, tmp_path / "admin.key")
@@ -31,7 +31,7 @@ async def test_a_client_uses_a_certificate_that_was_renewed_on_its_disk(tmp_path
 
 
 async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path: Path) -> None:
-    async with Cluster(tmp_path, 3) as cluster:
+    async with InProcessCluster(tmp_path, 3) as cluster:
         follower = next(member for member in cluster.members if not member.leadership.is_self)
         await follower._link.close()
         files.renew_member(follower._pki, follower.config.name, [], FUTURE)
@@ -45,7 +45,7 @@ async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path:
 async def test_a_cluster_that_was_installed_with_the_clock_ahead_starts(tmp_path: Path, monkeypatch) -> None:
     clock = HostClock(FUTURE)
     monkeypatch.setattr("tests.integration.served.CLOCK", clock)
-    cluster = Cluster(tmp_path, 3)
+    cluster = InProcessCluster(tmp_path, 3)
     clock.ahead_s = -FUTURE.ahead_s
     files.renew_user(tmp_path / "admin.crt", tmp_path / "ca", clock)
     async with cluster:

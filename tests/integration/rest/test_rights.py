@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.integration.served import Cluster, Rest
+from tests.integration.served import InProcessCluster, Rest
 
 UPGRADE = {
     "Connection": "Upgrade",
@@ -15,7 +15,7 @@ UPGRADE = {
 
 
 @pytest.mark.parametrize("stream", ["exec", "attach", "portforward"])
-async def test_a_stream_is_created_also_by_get(cluster: Cluster, rest: Rest, place: str, stream: str) -> None:
+async def test_a_stream_is_created_also_by_get(cluster: InProcessCluster, rest: Rest, place: str, stream: str) -> None:
     group = f"/apis/rbac.authorization.k8s.io/v1/{place.removeprefix('/api/v1/')}"
     rule = {"apiGroups": [""], "resources": [f"pods/{stream}"], "verbs": ["get"]}
     await rest.made(f"{group}/roles", {"metadata": {"name": "r"}, "rules": [rule]})

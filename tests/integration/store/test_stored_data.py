@@ -9,7 +9,7 @@ import pytest
 
 from control.raft.format import FORMAT, NewerFormatError
 from tests.compatibility.stored_data import FORMATS, unpack
-from tests.integration.served import Cluster, config_map
+from tests.integration.served import InProcessCluster, config_map
 from tests.integration.store.earlier import assert_unchanged
 
 LONG_S = 1e10  # of history: what was answered then can be read at its very revision
@@ -17,7 +17,7 @@ LONG_S = 1e10  # of history: what was answered then can be read at its very revi
 
 def member_on(sample, folder):
     """A cluster of one, not started, whose member finds the sample's data."""
-    cluster = Cluster(folder, 1, history_age_s=LONG_S)
+    cluster = InProcessCluster(folder, 1, history_age_s=LONG_S)
     shutil.copy(sample / "member" / "encryption-keys.json", folder / "control-1")
     shutil.copytree(sample / "member" / "raft", folder / "control-1-data" / "raft", dirs_exist_ok=True)
     return cluster

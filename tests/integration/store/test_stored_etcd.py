@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from tests.compatibility.stored_data import ETCD_FORMATS, unpack
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 from tests.integration.store.conftest import EtcdServers
 from tests.integration.store.earlier import assert_unchanged
 
@@ -31,7 +31,7 @@ def held(sample, tmp_path):
 async def test_every_object_in_an_etcd_is_answered_as_the_version_that_stored_it_did(sample, held, tmp_path):
     then = json.loads((sample / "objects.json").read_text())
     tls = {"store_ca": held.tls.ca, "store_cert": held.tls.certificate, "store_key": held.tls.key}
-    cluster = Cluster(tmp_path / "now", 1, store=f"etcd://127.0.0.1:{held.client_ports['e0']}", **tls)
+    cluster = InProcessCluster(tmp_path / "now", 1, store=f"etcd://127.0.0.1:{held.client_ports['e0']}", **tls)
     shutil.copy(sample / "encryption-keys.json", tmp_path / "now" / "control-1")
     async with cluster:
         rest, seen = cluster.rest(), 0

@@ -14,7 +14,7 @@ import yaml
 from steersman import AsyncClient, config
 from steersman.transport import GrpcTransport, credentials
 from steersman_cli.main import run
-from tests.integration.served import Cluster
+from tests.integration.served import InProcessCluster
 
 
 class Output(NamedTuple):
@@ -23,7 +23,7 @@ class Output(NamedTuple):
     err: str
 
 
-class Site(Cluster):
+class Site(InProcessCluster):
     """A cluster with a configuration file for its administrator."""
 
     @property

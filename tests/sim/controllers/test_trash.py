@@ -20,7 +20,7 @@ from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_common.volumedata import data_id, volume_state
-from tests.sim.controllers.test_volumes import CLAIM, claim, nodes, pod, storage_class
+from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
 
@@ -117,7 +117,7 @@ async def test_a_class_overrides_the_period(world: Any, of_cluster: str, of_clas
 
 async def test_ephemeral_volumes_bypass_the_trash(world: Any) -> None:
     await bound_volume(world)
-    await world.apply(pod("job", {"ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}))
+    await world.apply(pod_with_volume("job", {"ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}))
     assert await phases(world, "default") == ["Bound"]
     await world.client.delete("pods", "job", "default", grace=0)
     assert await phases(world, "default") == []

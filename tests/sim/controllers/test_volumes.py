@@ -12,44 +12,16 @@ from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 from steersman_cli.volumes import listing, recovery
-from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, name_on_node
+from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, name_on_node
+from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
-CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 BACKOFF_S = 12.0  # longer than a refused pod waits
-
-
-def storage_class(name: str = "local", provisioner: str = PROVISIONER, **more: Any) -> dict[str, Any]:
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {"name": name, "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
-        "provisioner": provisioner,
-        "volumeBindingMode": "WaitForFirstConsumer",
-        "allowVolumeExpansion": True,
-        **more,
-    }
-
-
-def claim(name: str = "data", **spec: Any) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": {**CLAIM, **spec}}
-
-
-def pod(name: str, volume: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
-    volume = volume or {"persistentVolumeClaim": {"claimName": "data"}}
-    body = {"containers": [{"name": "c", "image": "i"}], "volumes": [{"name": "v", **volume}], **spec}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": body}
 
 
 def why_pending(world: Any, name: str) -> str:
     (found,) = [one for one in world.pods() if one.name == name]
     condition = found.condition("PodScheduled")
     return condition.message if condition is not None else ""
-
-
-async def nodes(world: Any, *names: str) -> None:
-    for name in names:
-        await world.nodes.add(name)
-    await world.fixpoint()
 
 
 async def test_a_stateful_set_finds_its_volumes_where_they_were_made(world: Any) -> None:
@@ -88,7 +60,7 @@ async def test_a_stateful_set_finds_its_volumes_where_they_were_made(world: Any)
 
 async def test_a_claim_in_use_stays_and_its_volume_goes_when_the_node_has_deleted_it(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(), pod("a"))
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
     await world.fixpoint()
     (volume,) = await world.client.list("persistentvolumes")
     name = volume["metadata"]["name"]
@@ -97,7 +69,7 @@ async def test_a_claim_in_use_stays_and_its_volume_goes_when_the_node_has_delete
     await world.fixpoint()
     assert (await world.client.get("persistentvolumeclaims", "data", "default"))["metadata"]["deletionTimestamp"]
     assert (await world.client.get("persistentvolumes", name))["status"]["phase"] == "Bound"
-    await world.apply(pod("b"))
+    await world.apply(pod_with_volume("b"))
     await world.fixpoint()
     assert why_pending(world, "b") == '0/1 nodes are available: persistentvolumeclaim "data" is being deleted.'
 
@@ -114,7 +86,7 @@ async def test_a_claim_in_use_stays_and_its_volume_goes_when_the_node_has_delete
 
 async def test_a_pod_goes_where_a_volume_made_by_hand_is_and_says_what_it_waits_for(world: Any) -> None:
     await nodes(world, "n1", "n2")
-    await world.apply(storage_class("disks", "kubernetes.io/no-provisioner"), pod("a"))
+    await world.apply(storage_class("disks", "kubernetes.io/no-provisioner"), pod_with_volume("a"))
     await world.fixpoint()
     assert why_pending(world, "a") == '0/2 nodes are available: persistentvolumeclaim "data" not found.'
     await world.apply(claim())
@@ -139,14 +111,16 @@ async def test_a_pod_goes_where_a_volume_made_by_hand_is_and_says_what_it_waits_
     await world.apply(volume)
     await world.advance(BACKOFF_S, step=4.0)
     assert [(one.name, one.spec.node_name) for one in world.ready()] == [("a", "n2")]
-    await world.apply(pod("b", nodeSelector={"kubernetes.io/hostname": "n1"}))
+    await world.apply(pod_with_volume("b", nodeSelector={"kubernetes.io/hostname": "n1"}))
     await world.fixpoint()
     assert "1 node(s) didn't match PersistentVolume's node affinity" in why_pending(world, "b")
 
 
 async def test_one_pod_at_a_time_has_a_volume_that_only_one_may_use(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(accessModes=["ReadWriteOncePod"]), pod("a"), pod("b"))
+    await world.apply(
+        storage_class(), claim(accessModes=["ReadWriteOncePod"]), pod_with_volume("a"), pod_with_volume("b")
+    )
     await world.fixpoint()
     (first,) = world.ready()
     second = "b" if first.name == "a" else "a"
@@ -159,7 +133,7 @@ async def test_one_pod_at_a_time_has_a_volume_that_only_one_may_use(world: Any) 
 async def test_an_ephemeral_volume_comes_and_goes_with_its_pod(world: Any) -> None:
     await nodes(world, "n1")
     template = {"metadata": {"labels": {"of": "a"}}, "spec": CLAIM}
-    await world.apply(storage_class(), pod("a", {"ephemeral": {"volumeClaimTemplate": template}}))
+    await world.apply(storage_class(), pod_with_volume("a", {"ephemeral": {"volumeClaimTemplate": template}}))
     await world.fixpoint()
     assert [one.name for one in world.ready()] == ["a"]
     made = await world.client.get("persistentvolumeclaims", "a-v", "default")
@@ -184,7 +158,7 @@ async def test_a_claim_shows_what_its_node_reports(world: Any) -> None:
         return status["capacity"]["storage"], [condition["type"] for condition in status.get("conditions", ())]
 
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(), pod("a"))
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
     await world.fixpoint()
     (volume,) = await world.client.list("persistentvolumes")
     assert await status_after({ACTUAL_CAPACITY: "1Gi", PROBLEM: DISK_FULL}) == ("1Gi", ["DiskFull"])
@@ -203,12 +177,12 @@ async def listed(world: Any) -> list[listing.Volume]:
 
 async def test_accepting_the_loss_of_a_node_keeps_the_claim_and_lets_its_pod_start_elsewhere(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(), pod("a"))
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
     await world.fixpoint()
     await nodes(world, "n2")
     await world.client.delete(Pod, "a", "default", grace=0)
     await world.client.delete(Node, "n1")
-    await world.apply(pod("b"))
+    await world.apply(pod_with_volume("b"))
     await world.fixpoint()
     assert not world.ready()
     (lost,) = await listed(world)
@@ -220,7 +194,7 @@ async def test_accepting_the_loss_of_a_node_keeps_the_claim_and_lets_its_pod_sta
 
 async def test_a_released_volume_is_adopted_by_a_pending_claim(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(reclaimPolicy="Retain"), claim(), pod("a"))
+    await world.apply(storage_class(reclaimPolicy="Retain"), claim(), pod_with_volume("a"))
     await world.fixpoint()
     await world.client.delete(Pod, "a", "default", grace=0)
     await world.client.delete("persistentvolumeclaims", "data", "default")
@@ -240,7 +214,7 @@ async def test_a_released_volume_is_adopted_by_a_pending_claim(world: Any) -> No
 
 async def test_an_outdated_or_foreign_report_is_dropped(world: Any) -> None:
     await nodes(world, "n1")
-    await world.apply(storage_class(), claim(), pod("a"))
+    await world.apply(storage_class(), claim(), pod_with_volume("a"))
     await world.fixpoint()
     (volume,) = (await world.client.list(VolumeDocument)).items
     feeds = Mock(needed=lambda _kind, _name, node: node == "n1")

@@ -20,6 +20,7 @@ from steersman import ApiError
 from steersman._policyfile import policy_functions
 from steersman.clock import ManualClock, parse_time
 from steersman.testing import SimulatedCluster, simulated_cluster
+from tests.support.objects import pod
 
 GOOD = """
 from steersman.policies import controller, mutate, node_filter, node_score, validate
@@ -66,16 +67,6 @@ def harmless(configmap):
 '''
 
 
-def pod(name: str, **labels: str) -> dict[str, Any]:
-    metadata = {"name": name, "labels": labels}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": metadata,
-        "spec": {"containers": [{"name": "c", "image": "i"}]},
-    }
-
-
 def configmap(name: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
 
@@ -111,7 +102,7 @@ def test_policies_refuse_and_change_writes_and_place_pods(cluster: SimulatedClus
     with pytest.raises(ApiError, match=r"policy 'good' \(has_owner\): test must say which team it is of"):
         cluster.client.create(pod("nobodys"))
     assert cluster.client.create(configmap("a"))["data"] == {"stamped": "yes"}
-    cluster.client.create(pod("ours", team="a"))
+    cluster.client.create(pod("ours", labels={"team": "a"}))
     cluster.settle()
     assert cluster.client.get("pods", "ours", "default")["spec"]["nodeName"] == "node-3"
 

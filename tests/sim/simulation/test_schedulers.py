@@ -12,15 +12,14 @@ from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from steersman import AsyncClient
 from steersman.clock import ManualClock
+from tests.support.objects import pod
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "gang" / "scheduler.py"
 
 
-def pod(name: str, scheduler: str = "gang", size: int = 1, cpu: str = "1", group: str = "") -> dict[str, Any]:
-    container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": cpu}}}
+def gang_member(name: str, scheduler: str = "gang", size: int = 1, cpu: str = "1", group: str = "") -> dict[str, Any]:
     labels = {"example.com/group": group or name, "example.com/group-size": str(size)}
-    spec = {"schedulerName": scheduler, "containers": [container]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": labels}, "spec": spec}
+    return pod(name, labels=labels, container={"resources": {"requests": {"cpu": cpu}}}, schedulerName=scheduler)
 
 
 class Served:
@@ -64,7 +63,7 @@ async def placed(cluster: SimulatedCluster) -> dict[str, str]:
 
 def test_two_schedulers_never_book_the_same_room() -> None:
     async def test(cluster: SimulatedCluster, client: AsyncClient) -> None:
-        await cluster.apply(pod("a", "one", cpu="1500m"), pod("b", "two", cpu="1500m"))
+        await cluster.apply(gang_member("a", "one", cpu="1500m"), gang_member("b", "two", cpu="1500m"))
         await cluster.pause(1)
         first, second = await client.offers("one"), await client.offers("two")
         assert [one.nodes for one in first.pods] == [["node-1", "node-2"]]
@@ -73,7 +72,7 @@ def test_two_schedulers_never_book_the_same_room() -> None:
         (why,) = await client.bind([(second.pods[0].pod, "node-1")])
         assert why == "Insufficient cpu"
         assert await client.bind([(second.pods[0].pod, "node-2")]) == ("",)
-        await cluster.apply(pod("ours", "default-scheduler", cpu="1"))
+        await cluster.apply(gang_member("ours", "default-scheduler", cpu="1"))
         await cluster.pause(5)
         assert await placed(cluster) == {"a": "node-1", "b": "node-2", "ours": ""}
 
@@ -88,12 +87,12 @@ def test_the_example_starts_a_group_together_or_not_at_all() -> None:
     specification.loader.exec_module(gang)
 
     async def test(cluster: SimulatedCluster, client: AsyncClient) -> None:
-        await cluster.apply(*(pod(f"large-{n}", size=5, group="large") for n in range(5)))
-        await cluster.apply(*(pod(f"late-{n}", size=3, group="late") for n in range(2)))
+        await cluster.apply(*(gang_member(f"large-{n}", size=5, group="large") for n in range(5)))
+        await cluster.apply(*(gang_member(f"late-{n}", size=3, group="late") for n in range(2)))
         await cluster.pause(1)
         assert await gang.look(client) == 0
         assert set((await placed(cluster)).values()) == {""}
-        await cluster.apply(pod("late-2", size=3, group="late"))
+        await cluster.apply(gang_member("late-2", size=3, group="late"))
         await cluster.pause(1)
         assert await gang.look(client) == 1
         found = await placed(cluster)

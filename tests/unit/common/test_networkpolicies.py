@@ -15,11 +15,11 @@ def policy(name: str, **spec: Any) -> Any:
     return read(NetworkPolicy.from_dict(document))
 
 
-def pod(name: str, namespace: str = "default", address: str = "10.244.1.5", **labels: str) -> Party:
+def party(name: str, namespace: str = "default", address: str = "10.244.1.5", **labels: str) -> Party:
     return Party(address, f"{namespace}/{name}", namespace, labels or {"app": name}, {("TCP", "http"): (8080,)})
 
 
-WEB, FRONT, STRANGER = pod("web"), pod("front"), pod("front", "other")
+WEB, FRONT, STRANGER = party("web"), party("front"), party("front", "other")
 OUTSIDE = Party("192.0.2.7")
 
 

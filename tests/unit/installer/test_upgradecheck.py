@@ -16,6 +16,7 @@ from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import KINDS
 from steersman.version import VERSION
 from tests.support.clusters import new_cluster
+from tests.support.objects import pod
 from tests.unit.installer.checks import CASES, UNAFFECTED
 
 NODE = {
@@ -46,10 +47,8 @@ def results(cluster):
     return {finding.check: finding.status for finding in report.findings}
 
 
-def pod(*, metadata=None, memory="1Mi", **spec):
-    containers = [{"name": "app", "image": "app", "resources": {"requests": {"memory": memory}}}]
-    spec |= {"nodeName": "node-1", "containers": containers}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app", **(metadata or {})}, "spec": spec}
+def app(*, memory="1Mi", **spec):
+    return pod("app", node="node-1", container={"resources": {"requests": {"memory": memory}}}, **spec)
 
 
 def balancer(address, manager=loadbalancer.NAME):
@@ -72,7 +71,7 @@ def test_only_the_matching_check_reports_an_object(name):
     assert list(results(old_cluster(*CASES[name]))) == [name]
 
 
-CONFINED = pod(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"}})
+CONFINED = app(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"}})
 APPARMOR = "apparmor_enabled=Y\napparmor_parser=/sbin/apparmor_parser\n"
 HOSTLESS, LISTED = {"secretName": "any"}, {"secretName": "own", "hosts": ["a.test"]}
 FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "rootfs": {"usedBytes": 2 << 20}}]}
@@ -92,8 +91,8 @@ FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "ro
         (old_cluster(free_percent=15), {}),
         (old_cluster(free_percent=14), {"eviction": "error"}),
         (old_cluster(free_percent=14, facts="node_flags=--offline --eviction-hard 'imagefs.available<5%'"), {}),
-        (old_cluster(pod(memory="668Mi")), {}),
-        (old_cluster(pod(memory="669Mi")), {"reserved-memory": "warning"}),
+        (old_cluster(app(memory="668Mi")), {}),
+        (old_cluster(app(memory="669Mi")), {"reserved-memory": "warning"}),
         (old_cluster(threads={"pod/app": 16384}), {"pod-pids": "error"}),
         (old_cluster(threads={"pod/app": 16384}, facts="node_flags=--pod-max-pids=-1"), {}),
         (old_cluster(facts="firewall=Status: inactive\nfirewall=not running"), {}),
@@ -114,7 +113,7 @@ def test_usage_and_host_facts_decide_the_result(cluster, expected):
 
 
 def test_a_large_cluster_with_fenced_pods_needs_a_longer_lease():
-    fenced = pod(metadata={"annotations": {"steersman.io/fencing": "lease"}})
+    fenced = app(metadata={"annotations": {"steersman.io/fencing": "lease"}})
     assert results(old_cluster(fenced, *[NODE] * 399)) == {"node-lease": "error"}
 
 
@@ -152,7 +151,7 @@ async def test_errors_stop_only_the_beginning_of_an_upgrade(monkeypatch):
     monkeypatch.setattr(type(client), "cluster_status", old_status)
     monkeypatch.setattr("steersman_cli.machine.nodepages.read", no_page)
     await bootstrap.ensure(client, "10.96.0.0/16", "10.96.0.10")
-    await client.create(pod(os={"name": "windows"}))
+    await client.create(app(os={"name": "windows"}))
     assert await stops(0, start=True)
     assert not await stops(0, ignored=["pod-os"])
     assert await stops(0, start=True, ignored=["hsts"])

@@ -13,6 +13,7 @@ from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman_common.networkpolicies import read
+from tests.support.objects import stored_pod
 
 
 def make_policy(name="p", **spec):
@@ -21,9 +22,8 @@ def make_policy(name="p", **spec):
 
 
 def make_pod(name, **labels):
-    container = {"name": "c", "ports": [{"name": "http", "containerPort": 8080}]}
-    metadata = {"name": name, "namespace": "default", "uid": f"uid-{name}", "labels": labels}
-    return Pod.from_dict({"metadata": metadata, "spec": {"containers": [container]}})
+    container = {"ports": [{"name": "http", "containerPort": 8080}]}
+    return Pod.from_dict(stored_pod(name, labels=labels, container=container))
 
 
 def make_peer(name, address, **labels):

@@ -29,6 +29,7 @@ from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret
 from tests.fake_runtime import FakeRuntime
 from tests.patience import PATIENCE_S
+from tests.support.objects import stored_pod
 
 
 async def settle(rounds: int = 60) -> None:
@@ -118,25 +119,10 @@ class FakeNetwork:
 
 def make_pod(name: str = "web", *, containers: list[dict[str, Any]] | None = None, **spec: Any) -> dict[str, Any]:
     """A pod document bound to node-1, as the API would store it."""
-    metadata = spec.pop("metadata", {})
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": name,
-            "namespace": "default",
-            "uid": f"uid-{name}",
-            "resourceVersion": "7",
-            "generation": 1,
-            **metadata,
-        },
-        "spec": {
-            "nodeName": "node-1",
-            "containers": containers or [{"name": "main", "image": "busybox", "imagePullPolicy": "IfNotPresent"}],
-            **spec,
-        },
-        "status": {"conditions": [{"type": "PodScheduled", "status": "True"}]},
-    }
+    metadata = {"resourceVersion": "7", "generation": 1, **spec.pop("metadata", {})}
+    containers = containers or [{"name": "main", "image": "busybox", "imagePullPolicy": "IfNotPresent"}]
+    status = {"conditions": [{"type": "PodScheduled", "status": "True"}]}
+    return stored_pod(name, metadata=metadata, node="node-1", containers=containers, status=status, **spec)
 
 
 class Node:

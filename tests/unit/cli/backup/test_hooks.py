@@ -13,14 +13,14 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.backup.hooks import Budget, Hook, Hooks
 from steersman_cli.backup.restic import BackupError
+from tests.support.objects import pod
 
 
-def pod(name: str, pre: str, **more: str) -> Pod:
+def hooked_pod(name: str, pre: str, **more: str) -> Pod:
     annotations = {"pre.hook.backup.velero.io/command": pre, "post.hook.backup.velero.io/command": "release"}
     annotations |= {f"pre.hook.backup.velero.io/{key.replace('_', '-')}": value for key, value in more.items()}
-    metadata = {"name": name, "namespace": "shop", "annotations": annotations}
     return Pod.from_dict(
-        {"metadata": metadata, "spec": {"containers": [{"name": "c"}]}, "status": {"phase": "Running"}}
+        pod(name, namespace="shop", metadata={"annotations": annotations}, status={"phase": "Running"})
     )
 
 
@@ -35,7 +35,11 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
         return streams.Completed(int(command == ["fail"]), b"", b"locked")
 
     monkeypatch.setattr("steersman_cli.backup.hooks._execute", run)
-    hooks = Hooks(None, [pod("a", "fail", on_error="Continue"), pod("b", '["fail"]'), pod("c", "lock")], Budget())
+    hooks = Hooks(
+        None,
+        [hooked_pod("a", "fail", on_error="Continue"), hooked_pod("b", '["fail"]'), hooked_pod("c", "lock")],
+        Budget(),
+    )
     with pytest.raises(BackupError, match="pod shop/b exited with 1: locked"):
         await hooks.before()
     await hooks.after()
@@ -49,7 +53,7 @@ async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.
     run = AsyncMock(side_effect=[done, ApiError("ServiceUnavailable", "the node is not connected"), done])
     monkeypatch.setattr("steersman_cli.backup.hooks._execute", run)
     monkeypatch.setattr("steersman_cli.backup.hooks.RETRY_S", 0)
-    hooks = Hooks(None, [pod("a", "lock")], Budget())
+    hooks = Hooks(None, [hooked_pod("a", "lock")], Budget())
     await hooks.before()
     await hooks.after()
     assert (run.call_count, hooks.errors) == (3, [])
@@ -69,7 +73,7 @@ async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.
 )
 def test_an_invalid_annotation_is_named(invalid: dict[str, str]) -> None:
     with pytest.raises(BackupError, match=r"annotation pre\.hook\.backup\.velero\.io/\S+ of pod shop/a must be"):
-        Hooks(None, [pod("a", **invalid)], Budget())
+        Hooks(None, [hooked_pod("a", **invalid)], Budget())
 
 
 async def test_the_hooks_of_a_namespace_cannot_delay_a_backup_beyond_their_budget(
@@ -79,4 +83,4 @@ async def test_the_hooks_of_a_namespace_cannot_delay_a_backup_beyond_their_budge
     budget = Budget(0.01)
     for message in ("had left", "used up their time"):
         with pytest.raises(BackupError, match=message):
-            await Hooks(None, [pod("a", "hang", timeout="9999h")], budget).before()
+            await Hooks(None, [hooked_pod("a", "hang", timeout="9999h")], budget).before()

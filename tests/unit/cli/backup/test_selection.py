@@ -30,14 +30,16 @@ def volume(name: str, on: str = "a", **source: Any) -> dict[str, Any]:
     return result
 
 
-def pod(name: str, *claims: str, **spec: Any) -> dict[str, Any]:
+def claim_user(name: str, *claims: str, **spec: Any) -> dict[str, Any]:
     volumes = [{"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims]
     return document("Pod", name, spec={"nodeName": "a", "volumes": volumes, **spec})
 
 
 def test_volumes_that_pods_connect_are_copied_together() -> None:
     volumes = [volume(name) for name in ("data", "archive", "wal", "alone")]
-    selection = select_volumes([node("a"), *volumes, pod("db", "data", "wal"), pod("shipper", "wal", "archive")])
+    selection = select_volumes(
+        [node("a"), *volumes, claim_user("db", "data", "wal"), claim_user("shipper", "wal", "archive")]
+    )
     groups = [(sorted(v.name for v in group.volumes), sorted(p.name for p in group.pods)) for group in selection.groups]
     assert sorted(groups) == [(["alone"], []), (["archive", "data", "wal"], ["db", "shipper"])]
 
@@ -50,7 +52,7 @@ def test_what_cannot_be_covered_is_named_and_what_cannot_be_reached_fails() -> N
     cache = document("PersistentVolumeClaim", "cache", spec={})
     cache["metadata"]["annotations"] = {"steersman.io/backup": "false"}
     volumes = (volume("disk", csi={"driver": "ebs"}), volume("cache"), volume("off", "b"), volume("lost", "gone"))
-    selection = select_volumes([node("a"), node("b", "Unknown"), *volumes, cache, pod("p", **host_path)])
+    selection = select_volumes([node("a"), node("b", "Unknown"), *volumes, cache, claim_user("p", **host_path)])
     assert not selection.groups
     assert [entry.what for entry in selection.skipped] == [
         "claim shop/disk",

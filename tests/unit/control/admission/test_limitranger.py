@@ -20,6 +20,7 @@ from control.admission import (
     storageclass,
 )
 from control.registry import REGISTRY
+from tests.support.objects import pod
 
 Objects = Mapping[str, Sequence[Mapping[str, Any]]]
 
@@ -33,10 +34,9 @@ def view(**objects: Any) -> View:
     return View({"metadata": {"name": "ka"}}, find=find, objects=lambda kind, _namespace: objects.get(kind, ()))
 
 
-def pod(*resources: dict[str, Any], **spec: Any) -> Request:
+def pod_request(*resources: dict[str, Any], **spec: Any) -> Request:
     containers = [{"name": f"c{index}", "resources": one} for index, one in enumerate(resources or ({},))]
-    document = {"metadata": {"name": "a", "namespace": "ka"}, "spec": {"containers": containers, **spec}}
-    return Request(CREATE, REGISTRY.find(kind="Pod"), document)
+    return Request(CREATE, REGISTRY.find(kind="Pod"), pod("a", namespace="ka", containers=containers, **spec))
 
 
 def claim(size: str = "1Gi", old: Any = None, **spec: Any) -> Request:
@@ -65,7 +65,7 @@ def message_of(refusal: Any) -> str:
 
 
 def test_a_container_that_names_no_amounts_gets_the_default_ones() -> None:
-    write = pod({}, {"limits": {"cpu": "2"}, "requests": {"cpu": "2"}})
+    write = pod_request({}, {"limits": {"cpu": "2"}, "requests": {"cpu": "2"}})
     defaults = bounds(default={"cpu": "500m", "memory": "1Gi"}, defaultRequest={"cpu": "100m"})
     assert passed(write, defaults) is None
     first, second = (one["resources"] for one in write.subject["spec"]["containers"])
@@ -97,7 +97,7 @@ def test_a_container_that_names_no_amounts_gets_the_default_ones() -> None:
 def test_amounts_outside_of_the_bounds_are_refused_with_numbers(
     resources: dict[str, Any], limit: dict[str, Any], why: str
 ) -> None:
-    assert why in message_of(passed(pod(resources), bounds(**limit)))
+    assert why in message_of(passed(pod_request(resources), bounds(**limit)))
 
 
 def test_a_claim_keeps_to_the_bounds_of_its_size() -> None:
@@ -159,7 +159,7 @@ def test_the_default_priority_class_is_that_of_pods_that_name_none() -> None:
             {"metadata": {"name": "usual"}, "value": 5, "globalDefault": True},
         ]
     )
-    plain, high = pod(), pod(priorityClassName="high")
+    plain, high = pod_request(), pod_request(priorityClassName="high")
     assert priority.admit(plain, classes) is None
     assert {name: plain.subject["spec"][name] for name in ("priority", "priorityClassName", "preemptionPolicy")} == {
         "priority": 5,
@@ -168,7 +168,7 @@ def test_the_default_priority_class_is_that_of_pods_that_name_none() -> None:
     }
     assert priority.admit(high, classes) is None
     assert (high.subject["spec"]["priority"], high.subject["spec"]["preemptionPolicy"]) == (100, "Never")
-    assert "no PriorityClass with name x" in message_of(priority.admit(pod(priorityClassName="x"), classes))
+    assert "no PriorityClass with name x" in message_of(priority.admit(pod_request(priorityClassName="x"), classes))
     second = Request(CREATE, REGISTRY.find(kind="PriorityClass"), {"metadata": {"name": "b"}, "globalDefault": True})
     assert "usual is already marked as default" in message_of(priority.admit(second, classes))
 
@@ -183,7 +183,7 @@ def test_a_runtime_class_adds_its_overhead_and_its_nodes() -> None:
             }
         ]
     )
-    write = pod(runtimeClassName="kata")
+    write = pod_request(runtimeClassName="kata")
     assert runtimeclass.admit(write, known) is None
     spec = write.subject["spec"]
     assert (spec["overhead"], spec["nodeSelector"], spec["tolerations"]) == (
@@ -191,16 +191,20 @@ def test_a_runtime_class_adds_its_overhead_and_its_nodes() -> None:
         {"vm": "yes"},
         [{"key": "vm", "operator": "Exists"}],
     )
-    assert "not found" in message_of(runtimeclass.admit(pod(runtimeClassName="x"), known))
-    assert "doesn't match" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", overhead={"cpu": "1"}), known))
-    assert "conflict" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", nodeSelector={"vm": "no"}), known))
-    assert "without corresponding" in message_of(runtimeclass.admit(pod(overhead={"cpu": "1"}), known))
+    assert "not found" in message_of(runtimeclass.admit(pod_request(runtimeClassName="x"), known))
+    assert "doesn't match" in message_of(
+        runtimeclass.admit(pod_request(runtimeClassName="kata", overhead={"cpu": "1"}), known)
+    )
+    assert "conflict" in message_of(
+        runtimeclass.admit(pod_request(runtimeClassName="kata", nodeSelector={"vm": "no"}), known)
+    )
+    assert "without corresponding" in message_of(runtimeclass.admit(pod_request(overhead={"cpu": "1"}), known))
 
 
 @pytest.mark.parametrize(("cpu", "refused"), [("2", False), ("2001m", True)])
 def test_a_resize_beyond_the_nodes_allocatable_resources_is_refused(cpu: str, refused: bool) -> None:
     cluster = view(Node=[{"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "2", "memory": "1Gi"}}}])
-    old, new = (pod({"requests": {"cpu": amount}}, nodeName="n").document for amount in ("1", cpu))
+    old, new = (pod_request({"requests": {"cpu": amount}}, nodeName="n").document for amount in ("1", cpu))
     refusal = podresize.validate(Request(UPDATE, REGISTRY.find(kind="Pod"), new, old, "resize"), cluster)
     assert (refusal is not None) == refused
     if refusal is not None:

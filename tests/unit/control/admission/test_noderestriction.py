@@ -13,6 +13,7 @@ from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.errors import ApiError
 from steersman_common.nodelabels import may_label
+from tests.support.objects import pod
 
 AGENT = "system:node:n1"
 NODE = {"metadata": {"name": "n1", "uid": "node-uid"}}
@@ -26,15 +27,12 @@ def _find(kind: str, _namespace: str, name: str) -> Any:
 VIEW = View(find=_find)
 
 
-def pod(node: str = "n1", labels: Any = None, **spec: Any) -> dict[str, Any]:
-    metadata: dict[str, Any] = {"name": "p", "namespace": "default"}
-    if labels:
-        metadata["labels"] = labels
-    return {"metadata": metadata, "spec": {"nodeName": node, **spec}}
+def pod_on(node: str = "n1", labels: Any = None, **spec: Any) -> dict[str, Any]:
+    return pod("p", namespace="default", node=node, labels=labels, **spec)
 
 
 def mirror(owner: Any = None, **spec: Any) -> dict[str, Any]:
-    found = pod(**spec)
+    found = pod_on(**spec)
     found["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "x"}
     owner = {"apiVersion": "v1", "kind": "Node", "name": "n1", "uid": "node-uid", "controller": True, **(owner or {})}
     found["metadata"]["ownerReferences"] = [owner]
@@ -63,15 +61,15 @@ def write_of(kind: str, operation: str, document: Any, old: Any = None, sub: str
 @pytest.mark.parametrize(
     "request_",
     [
-        write_of("Pod", UPDATE, pod(), pod(), "status"),
-        write_of("Pod", DELETE, pod()),
+        write_of("Pod", UPDATE, pod_on(), pod_on(), "status"),
+        write_of("Pod", DELETE, pod_on()),
         write_of("Pod", CREATE, mirror()),
         write_of("Node", CREATE, node(labels={"kubernetes.io/hostname": "h", "example.com/rack": "3"})),
         write_of("Node", UPDATE, node(), node(), "status"),
         write_of("Lease", CREATE, lease("n1")),
         write_of("Event", CREATE, lease("e", "default")),
         write_of("ServiceAccount", CREATE, token(), None, "token"),
-        write_of("Pod", UPDATE, pod("n2"), pod("n2"), user="alice"),
+        write_of("Pod", UPDATE, pod_on("n2"), pod_on("n2"), user="alice"),
     ],
     ids=lambda one: f"{one.user} {one.operation} {one.resource.kind} {one.subresource}",
 )
@@ -82,13 +80,13 @@ def test_a_node_writes_what_is_its_own(request_: Request) -> None:
 @pytest.mark.parametrize(
     ("request_", "why"),
     [
-        (write_of("Pod", UPDATE, pod("n2"), pod("n2"), "status"),
+        (write_of("Pod", UPDATE, pod_on("n2"), pod_on("n2"), "status"),
          "only update pod status for pods with spec.nodeName set to itself"),
-        (write_of("Pod", UPDATE, pod(labels={"a": "b"}), pod(), "status"), "cannot update labels through pod status"),
-        (write_of("Pod", UPDATE, pod(), pod()), "can only create and delete mirror pods"),
-        (write_of("Pod", DELETE, pod("n2")), "only delete pods with spec.nodeName set to itself"),
-        (write_of("Pod", UPDATE, pod(), pod(), "ephemeralcontainers"), 'unexpected pod subresource "ephemeralcontainers"'),
-        (write_of("Pod", CREATE, pod()), "can only create mirror pods"),
+        (write_of("Pod", UPDATE, pod_on(labels={"a": "b"}), pod_on(), "status"), "cannot update labels through pod status"),
+        (write_of("Pod", UPDATE, pod_on(), pod_on()), "can only create and delete mirror pods"),
+        (write_of("Pod", DELETE, pod_on("n2")), "only delete pods with spec.nodeName set to itself"),
+        (write_of("Pod", UPDATE, pod_on(), pod_on(), "ephemeralcontainers"), 'unexpected pod subresource "ephemeralcontainers"'),
+        (write_of("Pod", CREATE, pod_on()), "can only create mirror pods"),
         (write_of("Pod", CREATE, mirror(node="n2")), "create pods with spec.nodeName set to itself"),
         (write_of("Pod", CREATE, mirror({"name": "n2"})), "owner reference set to itself"),
         (write_of("Pod", CREATE, mirror({"uid": "other"})), "UID mismatch"),
@@ -132,7 +130,7 @@ def test_a_mirror_pod_passes_all_steps() -> None:
 def test_a_pod_changed_by_a_webhook_is_validated() -> None:
     labels = {"pod-security.kubernetes.io/enforce": "baseline"}
     view = View({"metadata": {"name": "default", "labels": labels}}, find=_find)
-    changed = pod(containers=[{"name": "c", "securityContext": {"privileged": True}}])
+    changed = pod_on(containers=[{"name": "c", "securityContext": {"privileged": True}}])
     with pytest.raises(ApiError, match="violates PodSecurity"):
         validate(write_of("Pod", CREATE, changed, user="alice"), view)
 

@@ -11,17 +11,14 @@ from control.admission import resourcequota
 from control.registry import REGISTRY
 from steersman.errors import ApiError
 from steersman_common.podresources import from_spec, total_requests
+from tests.support.objects import pod
 
 PODS, SERVICES, CLAIMS = (REGISTRY.find(kind=kind) for kind in ("Pod", "Service", "PersistentVolumeClaim"))
 
 
-def pod(cpu: str = "", phase: str = "Pending", **spec: Any) -> dict[str, Any]:
+def pod_using(cpu: str = "", phase: str = "Pending", **spec: Any) -> dict[str, Any]:
     resources = {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}} if cpu else {}
-    return {
-        "metadata": {"name": "a", "namespace": "ka"},
-        "spec": {"containers": [{"name": "c", "resources": resources}], **spec},
-        "status": {"phase": phase},
-    }
+    return pod("a", namespace="ka", container={"resources": resources}, status={"phase": phase}, **spec)
 
 
 def quota(used: dict[str, str], scopes: Any = (), terms: Any = (), **hard: str) -> dict[str, Any]:
@@ -54,8 +51,8 @@ def test_a_pod_counts_what_its_containers_ask_for_at_once() -> None:
 
 
 def test_finished_pods_count_as_objects_only() -> None:
-    assert resourcequota.usage(PODS, pod("1", phase="Succeeded")) == {"count/pods": 1}
-    assert resourcequota.usage(PODS, pod("1"))["pods"] == 1
+    assert resourcequota.usage(PODS, pod_using("1", phase="Succeeded")) == {"count/pods": 1}
+    assert resourcequota.usage(PODS, pod_using("1"))["pods"] == 1
 
 
 @pytest.mark.parametrize(
@@ -95,18 +92,19 @@ def test_kinds_of_other_groups_count_by_their_full_name() -> None:
 @pytest.mark.parametrize(
     ("scopes", "terms", "document", "inside"),
     [
-        (("Terminating",), (), pod("1", activeDeadlineSeconds=5), True),
-        (("Terminating",), (), pod("1"), False),
-        (("NotTerminating", "NotBestEffort"), (), pod("1"), True),
-        (("BestEffort",), (), pod(), True),
-        (("BestEffort",), (), pod("1"), False),
-        ((), ({"scopeName": "PriorityClass", "operator": "In", "values": ["high"]},), pod(priorityClassName="high"), True),
-        ((), ({"scopeName": "PriorityClass", "operator": "NotIn", "values": ["high"]},), pod(priorityClassName="high"), False),
-        ((), ({"scopeName": "PriorityClass", "operator": "Exists"},), pod(), False),
+        (("Terminating",), (), pod_using("1", activeDeadlineSeconds=5), True),
+        (("Terminating",), (), pod_using("1"), False),
+        (("NotTerminating", "NotBestEffort"), (), pod_using("1"), True),
+        (("BestEffort",), (), pod_using(), True),
+        (("BestEffort",), (), pod_using("1"), False),
+        ((), ({"scopeName": "PriorityClass", "operator": "In", "values": ["high"]},), pod_using(priorityClassName="high"), True),
+        ((), ({"scopeName": "PriorityClass", "operator": "NotIn", "values": ["high"]},),
+         pod_using(priorityClassName="high"), False),
+        ((), ({"scopeName": "PriorityClass", "operator": "Exists"},), pod_using(), False),
         (
             ("CrossNamespacePodAffinity",),
             (),
-            pod(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"namespaces": ["b"]}]}}),
+            pod_using(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"namespaces": ["b"]}]}}),
             True,
         ),
     ],
@@ -118,11 +116,11 @@ def test_scopes_choose_the_pods_that_count(scopes: Any, terms: Any, document: An
 
 def test_creating_takes_removing_gives_back() -> None:
     held = quota({"pods": "1", "requests.cpu": "500m"}, pods="3", requests_cpu="2")
-    taken = resourcequota.charged(held, PODS, None, pod("1"))
+    taken = resourcequota.charged(held, PODS, None, pod_using("1"))
     assert used(taken) == {"pods": "2", "requests.cpu": "1500m"}
     assert isinstance(taken, dict)
-    assert used(resourcequota.charged(taken, PODS, pod("1"), None)) == {"pods": "1", "requests.cpu": "500m"}
-    assert used(resourcequota.charged(taken, PODS, pod("1"), pod("1", phase="Failed"))) == {
+    assert used(resourcequota.charged(taken, PODS, pod_using("1"), None)) == {"pods": "1", "requests.cpu": "500m"}
+    assert used(resourcequota.charged(taken, PODS, pod_using("1"), pod_using("1", phase="Failed"))) == {
         "pods": "1",
         "requests.cpu": "500m",
     }
@@ -131,7 +129,7 @@ def test_creating_takes_removing_gives_back() -> None:
 
 def test_a_refusal_lists_what_was_requested_used_and_allowed() -> None:
     held = quota({"pods": "2", "requests.cpu": "1500m"}, pods="2", requests_cpu="2")
-    refusal = resourcequota.charged(held, PODS, None, pod("1"))
+    refusal = resourcequota.charged(held, PODS, None, pod_using("1"))
     assert isinstance(refusal, ApiError)
     assert refusal.code == 403
     assert refusal.message == (
@@ -142,18 +140,21 @@ def test_a_refusal_lists_what_was_requested_used_and_allowed() -> None:
 
 def test_what_is_over_its_quota_may_still_shrink_and_change() -> None:
     held = quota({"pods": "5", "requests.cpu": "5"}, pods="2", requests_cpu="2")
-    assert used(resourcequota.charged(held, PODS, pod("2"), pod("1"))) == {"pods": "5", "requests.cpu": "4"}
-    assert resourcequota.charged(held, PODS, pod("1"), pod("1")) is None
+    assert used(resourcequota.charged(held, PODS, pod_using("2"), pod_using("1"))) == {"pods": "5", "requests.cpu": "4"}
+    assert resourcequota.charged(held, PODS, pod_using("1"), pod_using("1")) is None
 
 
 def test_a_pod_must_say_what_a_quota_is_to_count() -> None:
-    refusal = resourcequota.charged(quota({}, requests_cpu="2", limits_memory="1Gi"), PODS, None, pod())
+    refusal = resourcequota.charged(quota({}, requests_cpu="2", limits_memory="1Gi"), PODS, None, pod_using())
     assert isinstance(refusal, ApiError)
     assert "failed quota: q: must specify limits.memory for: c; requests.cpu for: c" in refusal.message
 
 
 def test_a_new_quota_counts_what_is_there() -> None:
-    there = {"pods": [pod("1"), pod("500m"), pod("1", phase="Failed")], "services": [{"metadata": {}, "spec": {}}]}
+    there = {
+        "pods": [pod_using("1"), pod_using("500m"), pod_using("1", phase="Failed")],
+        "services": [{"metadata": {}, "spec": {}}],
+    }
     status = resourcequota.counted(
         quota({}, pods="5", requests_cpu="2", services="1"),
         REGISTRY.resources,

@@ -7,16 +7,12 @@ import pytest
 
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
+from tests.support.objects import pod
 
-POD = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"name": "a"},
-    "spec": {"containers": [{"name": "c", "image": "i"}]},
-}
+POD = pod("a")
 
 
-def pod(**changes):
+def altered(**changes):
     return {**POD, **changes}
 
 
@@ -31,30 +27,30 @@ CREATES = [
     ("unknown version", {**POD, "apiVersion": "v9"}, 404, 'in version "v9"'),
     ("no kind", {"apiVersion": "v1", "metadata": {"name": "a"}}, 400, "'kind' is missing"),
     ("kind of a wrong type", {"apiVersion": "v1", "kind": 7}, 400, "'kind' is missing"),
-    ("unknown field", pod(spec={**POD["spec"], "replicsa": 3}), 400, 'unknown field "spec.replicsa"'),
-    ("wrong type", pod(spec={"containers": "many"}), 400, "spec.containers"),
-    ("null metadata", pod(metadata=None), 422, "metadata.name"),
-    ("metadata of a wrong type", pod(metadata=[]), 400, "metadata"),
-    ("no name", pod(metadata={}), 422, "metadata.name: Required value"),
-    ("bad name", pod(metadata={"name": "No_Name"}), 422, 'metadata.name: Invalid value: "No_Name"'),
-    ("over-long name", pod(metadata={"name": "a" * 300}), 422, "metadata.name"),
-    ("bad label key", pod(metadata={"name": "a", "labels": {"-x": "y"}}), 422, "metadata.labels"),
-    ("bad label value", pod(metadata={"name": "a", "labels": {"x": "a b"}}), 422, "metadata.labels"),
-    ("over-long label", pod(metadata={"name": "a", "labels": {"x": "y" * 64}}), 422, "63"),
-    ("no containers", pod(spec={"containers": []}), 422, "spec.containers: Required value"),
+    ("unknown field", altered(spec={**POD["spec"], "replicsa": 3}), 400, 'unknown field "spec.replicsa"'),
+    ("wrong type", altered(spec={"containers": "many"}), 400, "spec.containers"),
+    ("null metadata", altered(metadata=None), 422, "metadata.name"),
+    ("metadata of a wrong type", altered(metadata=[]), 400, "metadata"),
+    ("no name", altered(metadata={}), 422, "metadata.name: Required value"),
+    ("bad name", altered(metadata={"name": "No_Name"}), 422, 'metadata.name: Invalid value: "No_Name"'),
+    ("over-long name", altered(metadata={"name": "a" * 300}), 422, "metadata.name"),
+    ("bad label key", altered(metadata={"name": "a", "labels": {"-x": "y"}}), 422, "metadata.labels"),
+    ("bad label value", altered(metadata={"name": "a", "labels": {"x": "a b"}}), 422, "metadata.labels"),
+    ("over-long label", altered(metadata={"name": "a", "labels": {"x": "y" * 64}}), 422, "63"),
+    ("no containers", altered(spec={"containers": []}), 422, "spec.containers: Required value"),
     (
         "bad quantity",
-        pod(spec={"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "many"}}}]}),
+        altered(spec={"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "many"}}}]}),
         400,
         "resources.limits",
     ),
     (
         "namespace that is not there",
-        pod(metadata={"name": "a", "namespace": "lost"}),
+        altered(metadata={"name": "a", "namespace": "lost"}),
         404,
         'namespaces "lost" not found',
     ),
-    ("5 MB object", pod(metadata={"name": "a", "annotations": {"x": "y" * (5 << 20)}}), 413, "at most"),
+    ("5 MB object", altered(metadata={"name": "a", "annotations": {"x": "y" * (5 << 20)}}), 413, "at most"),
     (
         "2 MB object",
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"x": "y" * (2 << 20)}},
@@ -206,6 +202,6 @@ async def test_one_bad_write_of_a_batch_leaves_the_others_alone(api):
 
 
 async def test_warnings_reach_the_client_where_it_wants_no_refusal(api):
-    (result,) = await api.client.apply(pod(spec={**POD["spec"], "wrong": 1}), validation="WARN")
+    (result,) = await api.client.apply(altered(spec={**POD["spec"], "wrong": 1}), validation="WARN")
     assert result.outcome == "CREATED"
     assert any("spec.wrong" in warning for warning in result.warnings)

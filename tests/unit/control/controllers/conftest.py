@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from control.views.kinds import DaemonSet, Deployment, Pod, ReplicaSet, StatefulSet
+from tests.support.objects import stored_pod
 
 NOW = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 
@@ -33,23 +34,13 @@ def pod() -> Callable[..., Pod]:
         ip: str = "",
         **more: Any,
     ) -> Pod:
-        meta: dict[str, Any] = {
-            "name": name,
-            "namespace": "default",
-            "uid": f"uid-{name}",
-            "labels": {"app": "web"} if labels is None else labels,
-            "creationTimestamp": since,
-            "resourceVersion": "5",
-        }
+        meta = {"creationTimestamp": since, "resourceVersion": "5"} | more.pop("meta", {})
         if owner is not None:
-            meta["ownerReferences"] = [
-                {"apiVersion": "apps/v1", "kind": owner.KIND, "name": owner.name, "uid": owner.uid, "controller": True}
-            ]
-        meta |= more.pop("meta", {})
+            more["owner"] = {"apiVersion": "apps/v1", "kind": owner.KIND, "name": owner.name, "uid": owner.uid}
         condition = {"type": "Ready", "status": "True" if ready else "False", "lastTransitionTime": since}
         status = {"phase": phase, "conditions": [condition], "podIP": ip} | more.pop("status", {})
-        spec = {"nodeName": node, "containers": [{"name": "c"}]} | more
-        return Pod.from_dict({"metadata": meta, "spec": spec, "status": status})
+        labels = {"app": "web"} if labels is None else labels
+        return Pod.from_dict(stored_pod(name, labels=labels, metadata=meta, node=node, status=status, **more))
 
     return build
 

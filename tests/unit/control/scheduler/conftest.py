@@ -9,6 +9,7 @@ from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.views.kinds import Pod
 from steersman.types import Node
+from tests.support.objects import stored_pod
 
 
 def make_node(name: str, cpu: str = "4", memory: str = "8Gi", pods: str = "110", **more: Any) -> Node:
@@ -22,22 +23,13 @@ def make_node(name: str, cpu: str = "4", memory: str = "8Gi", pods: str = "110",
 
 
 def make_pod(name: str = "p", cpu: str = "", memory: str = "", owner: str = "", **spec: Any) -> PodInfo:
-    requests = {key: value for key, value in (("cpu", cpu), ("memory", memory)) if value}
-    requests |= spec.pop("requests", {})
-    meta: dict[str, Any] = {
-        "name": name,
-        "namespace": spec.pop("namespace", "default"),
-        "uid": f"uid-{name}",
-        "labels": spec.pop("labels", {}),
-    }
+    requests = {key: value for key, value in (("cpu", cpu), ("memory", memory)) if value} | spec.pop("requests", {})
     if spec.pop("deleting", False):
-        meta["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        spec["metadata"] = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
     if owner:
-        meta["ownerReferences"] = [
-            {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": owner, "controller": True}
-        ]
-    containers = [{"name": "c", "resources": {"requests": requests}, "ports": spec.pop("ports", [])}]
-    return pod_info(Pod.from_dict({"metadata": meta, "spec": {"containers": containers, **spec}}))
+        spec["owner"] = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": owner}
+    container = {"resources": {"requests": requests}, "ports": spec.pop("ports", [])}
+    return pod_info(Pod.from_dict(stored_pod(name, container=container, **spec)))
 
 
 @pytest.fixture

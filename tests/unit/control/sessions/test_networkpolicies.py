@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
 from control.sessions.networkpolicies import Mark, PolicyScope
+from tests.support.objects import pod
 
 NODES = ("node-1", "node-2")
 NAMESPACES, APPS, TEAMS = ("a", "b"), ("web", "db"), ("red", "blue")
@@ -84,9 +85,8 @@ class PolicyFeed:
         return {("NetworkPolicy", one.key) for one in policies} | {("PodPeer", key) for key in peers}
 
 
-def pod(node: str, app: str, address: str) -> dict[str, Any]:
-    spec = {"nodeName": node, "containers": [{"name": "c", "image": "i"}]}
-    return {"metadata": {"labels": {"app": app}}, "spec": spec, "status": {"podIP": address}}
+def app_pod(node: str, app: str, address: str) -> dict[str, Any]:
+    return pod(node=node, status={"podIP": address}) | {"metadata": {"labels": {"app": app}}}
 
 
 def policy(subject: str, peer: str, team: str) -> dict[str, Any]:
@@ -97,7 +97,7 @@ def policy(subject: str, peer: str, team: str) -> dict[str, Any]:
 
 
 NAMES = st.tuples(st.sampled_from(NAMESPACES), st.sampled_from("xyz")).map("/".join)
-PODS = st.builds(pod, st.sampled_from(("", *NODES)), st.sampled_from(APPS), st.sampled_from(("", "10.244.1.5")))
+PODS = st.builds(app_pod, st.sampled_from(("", *NODES)), st.sampled_from(APPS), st.sampled_from(("", "10.244.1.5")))
 POLICIES = st.builds(policy, st.sampled_from(APPS), st.sampled_from(APPS), st.sampled_from(("", *TEAMS)))
 LABELS = st.sampled_from(TEAMS).map(lambda team: {"metadata": {"labels": {"team": team}}})
 CHANGES = st.one_of(
@@ -121,11 +121,11 @@ def test_after_any_course_of_changes_each_node_knows_what_it_must_and_no_more(co
 def test_a_pod_that_matters_to_no_policy_is_sent_to_no_node() -> None:
     world = PolicyFeed()
     world.policies.put("a/p", policy("web", "db", ""))
-    world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
+    world.pods.put("a/web", app_pod("node-1", "web", "10.244.1.5"))
     world.settle()
-    world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
+    world.pods.put("b/db", app_pod("node-2", "db", "10.244.2.5"))
     assert not world.pending
-    world.pods.put("a/db", pod("node-2", "db", "10.244.2.6"))
+    world.pods.put("a/db", app_pod("node-2", "db", "10.244.2.6"))
     assert world.pending == [("node-1", ("PodPeer", "a/db"))]
     document = world.scope.peer("a/db")
     assert document is not None
@@ -138,15 +138,15 @@ def test_a_pod_that_matters_to_no_policy_is_sent_to_no_node() -> None:
 def test_egress_to_a_named_port_of_any_pod_needs_all_pods(to: list[Any], port: Any, expected: bool) -> None:
     world = PolicyFeed()
     world.policies.put("a/p", {"spec": {"podSelector": {}, "egress": [{"to": to, "ports": [{"port": port}]}]}})
-    world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
-    world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
+    world.pods.put("a/web", app_pod("node-1", "web", "10.244.1.5"))
+    world.pods.put("b/db", app_pod("node-2", "db", "10.244.2.5"))
     world.settle()
     assert (("PodPeer", "b/db") in world.known["node-1"]) is expected
 
 
 def test_deleted_policies_and_pods_leave_no_entries() -> None:
     world = PolicyFeed()
-    world.pods.put("a/x", pod("node-1", "web", "10.244.1.5"))
+    world.pods.put("a/x", app_pod("node-1", "web", "10.244.1.5"))
     world.policies.put("a/x", policy("web", "web", ""))
     world.policies.put("a/x", None)
     world.pods.put("a/x", None)

@@ -12,7 +12,7 @@ from control.store.local import LocalStore
 PODS = "/core/pods/"
 
 
-def pod(name: str, *, node: str = "", labels=None, owner: str = "", phase: str = "") -> Put:
+def put_pod(name: str, *, node: str = "", labels=None, owner: str = "", phase: str = "") -> Put:
     document = {
         "metadata": {"resourceVersion": "", "name": name, "uid": f"uid-{name}", "labels": labels or {}},
         "spec": {"nodeName": node, "containers": [{"name": "c", "image": "i"}]},
@@ -28,8 +28,8 @@ async def test_objects_are_found_by_what_they_carry_and_no_longer_once_they_do_n
     index = store.index
     a, b = f"{PODS}default/a", f"{PODS}default/bb"
     ops = (
-        pod("a", node="n1", labels={"app": "web"}, owner="rs"),
-        pod("bb", node="n1", labels={"app": "db"}, owner="rs"),
+        put_pod("a", node="n1", labels={"app": "web"}, owner="rs"),
+        put_pod("bb", node="n1", labels={"app": "db"}, owner="rs"),
     )
     await store.commit([Txn(ops)])
     assert index.lookup(PODS, "node", "n1") == [a, b]
@@ -38,7 +38,7 @@ async def test_objects_are_found_by_what_they_carry_and_no_longer_once_they_do_n
     assert index.lookup(PODS, "label", "app=web") == [a]
     assert index.lookup(PODS, "uid", "uid-bb") == [b]
     assert index.lookup(PODS, "ip", "10.0.0.2") == [b]
-    await store.commit([Txn((pod("a", node="n2", labels={"app": "web", "x": ""}, phase="Running"),))])
+    await store.commit([Txn((put_pod("a", node="n2", labels={"app": "web", "x": ""}, phase="Running"),))])
     assert index.lookup(PODS, "node", "n1") == [b]
     assert index.lookup(PODS, "node", "n2") == [a]
     assert index.lookup(PODS, "owner", "rs") == [b]
@@ -60,7 +60,7 @@ async def test_what_is_no_document_is_in_no_index() -> None:
 
 
 def test_only_what_is_looked_up_is_decoded_and_only_once() -> None:
-    values = {put.key: KeyValue(put.key, put.value, 1, 1) for put in (pod("a", node="n1"), pod("b", node="n1"))}
+    values = {put.key: KeyValue(put.key, put.value, 1, 1) for put in (put_pod("a", node="n1"), put_pod("b", node="n1"))}
     reads: Counter[str] = Counter()
 
     def read(key: str) -> KeyValue | None:
@@ -83,10 +83,10 @@ async def test_what_was_written_before_the_first_lookup_is_found() -> None:
     store = LocalStore()
     maps = "/core/configmaps/"
     for name in ("a", "b"):
-        await store.commit([Txn((Put(f"{maps}default/{name}", pod(name, labels={"app": "web"}).value),))])
+        await store.commit([Txn((Put(f"{maps}default/{name}", put_pod(name, labels={"app": "web"}).value),))])
     await store.commit([Txn((Delete(f"{maps}default/a"),))])
     assert store.index.lookup(maps, "label", "app=web") == [f"{maps}default/b"]
-    await store.commit([Txn((Put(f"{maps}default/c", pod("c", labels={"app": "web"}).value),))])
+    await store.commit([Txn((Put(f"{maps}default/c", put_pod("c", labels={"app": "web"}).value),))])
     assert store.index.lookup(maps, "label", "app=web") == [f"{maps}default/b", f"{maps}default/c"]
 
 
@@ -100,7 +100,7 @@ def test_lookups_agree_with_reading_everything(changes) -> None:
     truth: dict[str, dict[str, str]] = {}
     index = Index(values.get, lambda prefix: [key for key in values if key.startswith(prefix)])
     for name, found, look in changes:
-        put = pod(name, labels=found)
+        put = put_pod(name, labels=found)
         if found is None:
             values.pop(put.key, None)
             truth.pop(put.key, None)

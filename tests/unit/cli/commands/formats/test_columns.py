@@ -6,12 +6,12 @@ import pytest
 from steersman_cli.formats.columns import sorted_by, table_of
 
 
-def pod(name: str, **spec: object) -> dict:
+def row(name: str, **spec: object) -> dict:
     return {"metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
 
 
 def test_each_column_has_a_head_and_a_path() -> None:
-    pods = [pod("a", images=["x", "y"], ready=True), pod("b", images=[])]
+    pods = [row("a", images=["x", "y"], ready=True), row("b", images=[])]
     rows = table_of("NAME:.metadata.name,IMAGES:.spec.images[*],READY:spec.ready,ALL:{.metadata.labels}", pods)
     assert rows == [
         ["NAME", "IMAGES", "READY", "ALL"],
@@ -36,10 +36,10 @@ def test_a_column_without_a_path_is_refused() -> None:
     ],
 )
 def test_an_order_is_by_size_where_there_is_one(values: list, order: list) -> None:
-    found = sorted_by([pod("a", x=value) for value in values], ".spec.x")
+    found = sorted_by([row("a", x=value) for value in values], ".spec.x")
     assert [document["spec"]["x"] for document in found] == order
 
 
 def test_an_order_by_what_nothing_has_is_refused() -> None:
     with pytest.raises(click.ClickException, match=r"couldn't find any field with path \"{.nosuch}\""):
-        sorted_by([pod("a")], ".nosuch")
+        sorted_by([row("a")], ".nosuch")

@@ -17,7 +17,7 @@ from steersman_cli.main import steer
 Thing = simulation_pb2.Forecast.Thing
 
 
-def pod(name: str, node: str = "", reason: str = "") -> Thing:
+def forecast_pod(name: str, node: str = "", reason: str = "") -> Thing:
     return Thing(
         api_version="v1",
         kind="Pod",
@@ -34,8 +34,12 @@ def test_pods_of_a_workload_are_shown_together() -> None:
     change = objects_pb2.FieldChange(path="spec.unschedulable", after="true")
     forecast.changed.add(api_version="v1", kind="Node", name="node-1", changes=[change])
     for number in range(3):
-        forecast.moved.add(old=pod(f"a{number}", "node-1"), new=pod(f"b{number}", f"node-{2 + number % 2}"))
-    forecast.pending.extend([pod("c", reason="0/3 nodes are available"), pod("d", reason="0/3 nodes are available")])
+        forecast.moved.add(
+            old=forecast_pod(f"a{number}", "node-1"), new=forecast_pod(f"b{number}", f"node-{2 + number % 2}")
+        )
+    forecast.pending.extend(
+        [forecast_pod("c", reason="0/3 nodes are available"), forecast_pod("d", reason="0/3 nodes are available")]
+    )
     forecast.removed.add(api_version="v1", kind="Pod", namespace="team", name="alone", node="node-1")
     assert list(lines_of(forecast, "default")) == [
         "changed    node/node-1                     spec.unschedulable: none → true",

@@ -13,6 +13,7 @@ from control.controllers.workloads.job_pods import FAILURES, FINALIZER, INDEX, p
 from control.views.kinds import Job, Pod
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.clock import rfc3339
+from tests.support.objects import stored_pod
 
 BEGAN = "2026-01-01T11:00:00Z"
 
@@ -33,27 +34,18 @@ def job(status: Any = None, meta: Any = None, restart: str = "Never", **spec: An
     return Job.decode(msgspec.json.encode(document))
 
 
-def pod(name: str, phase: str = "Running", *, index: int | None = None, code: int | None = None, **more: Any) -> Pod:
-    annotations = dict(more.pop("annotations", {}))
-    if index is not None:
-        annotations[INDEX] = str(index)
-    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "work", "uid": "uid-work", "controller": True}
-    meta = {
-        "name": name,
-        "namespace": "default",
-        "uid": f"uid-{name}",
-        "labels": {"job-name": "work"},
-        "annotations": annotations,
-        "finalizers": [FINALIZER] if more.pop("tracked", True) else [],
-        "creationTimestamp": BEGAN,
-        "ownerReferences": [owner],
-        **more.pop("meta", {}),
-    }
+def job_pod(
+    name: str, phase: str = "Running", *, index: int | None = None, code: int | None = None, **more: Any
+) -> Pod:
+    annotations = more.pop("annotations", {}) | ({} if index is None else {INDEX: str(index)})
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "work", "uid": "uid-work"}
+    finalizers = [FINALIZER] if more.pop("tracked", True) else []
+    meta = {"annotations": annotations, "finalizers": finalizers, "creationTimestamp": BEGAN, **more.pop("meta", {})}
     status: dict[str, Any] = {"phase": phase, **more.pop("status", {})}
     if code is not None or phase in ("Succeeded", "Failed"):
         ended = {"exitCode": int(phase == "Failed") if code is None else code, "finishedAt": more.pop("at", BEGAN)}
         status["containerStatuses"] = [{"name": "c", "state": {"terminated": ended}}]
-    return Pod.from_dict({"metadata": meta, "spec": {"containers": [{"name": "c"}]}, "status": status})
+    return Pod.from_dict(stored_pod(name, labels={"job-name": "work"}, owner=owner, metadata=meta, status=status))
 
 
 def gone(grace: int = 30) -> dict[str, Any]:
@@ -89,13 +81,13 @@ def held(result: Any) -> list[tuple[str, str]]:
 def test_as_many_pods_run_as_are_left_to_do(
     now: Any, spec: Any, active: int, succeeded: int, created: int, deleted: int
 ) -> None:
-    pods = tuple(pod(f"p{n}") for n in range(active))
+    pods = tuple(job_pod(f"p{n}") for n in range(active))
     result = reconcile(View(job({"succeeded": succeeded}, **spec), pods), now)
     assert (len(of(result, Create)), len(of(result, Delete))) == (created, deleted)
 
 
 def test_a_pod_is_counted_once_in_three_steps(now: Any) -> None:
-    ended = pod("p", "Succeeded")
+    ended = job_pod("p", "Succeeded")
     first = status_of(reconcile(View(job(), (ended,)), now))
     assert first["uncountedTerminatedPods"] == {"succeeded": ["uid-p"], "failed": None}
     assert (first["succeeded"], [c["type"] for c in first["conditions"]]) == (None, ["SuccessCriteriaMet"])
@@ -109,7 +101,7 @@ def test_a_pod_is_counted_once_in_three_steps(now: Any) -> None:
         {"metadata": {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}},
     )
 
-    for pods in ((pod("p", "Succeeded", tracked=False),), ()):  # let go, or deleted meanwhile
+    for pods in ((job_pod("p", "Succeeded", tracked=False),), ()):  # let go, or deleted meanwhile
         third = reconcile(View(job(written), pods), now)
         assert status_of(third)["succeeded"] == 1
         assert status_of(third)["uncountedTerminatedPods"] == {"succeeded": None, "failed": None}
@@ -119,7 +111,9 @@ def test_a_pod_is_counted_once_in_three_steps(now: Any) -> None:
 
 
 def test_pods_that_were_counted_are_not_counted_again(now: Any) -> None:
-    result = reconcile(View(job({"failed": 1}, backoffLimit=3), (pod("p", "Failed", tracked=False), pod("q"))), now)
+    result = reconcile(
+        View(job({"failed": 1}, backoffLimit=3), (job_pod("p", "Failed", tracked=False), job_pod("q"))), now
+    )
     assert (status_of(result)["failed"], status_of(result)["active"]) == (1, 1)
 
 
@@ -129,7 +123,7 @@ def test_pods_that_were_counted_are_not_counted_again(now: Any) -> None:
 )
 def test_a_deleted_pod_is_replaced_when_the_policy_says(now: Any, replacement: str, grace: int, counts: bool) -> None:
     spec = {"podReplacementPolicy": replacement, "completions": 1}
-    deleted = pod("p", meta=gone(grace))
+    deleted = job_pod("p", meta=gone(grace))
     result = reconcile(View(job(**spec), (deleted,)), now)
     assert status_of(result)["uncountedTerminatedPods"]["failed"] == (["uid-p"] if counts else None)
     assert status_of(result)["terminating"] == 1
@@ -144,17 +138,17 @@ def test_the_pause_doubles_to_six_minutes(now: Any, failures: int, pause: float)
 
 def test_a_success_ends_the_row_of_failures() -> None:
     pods = [
-        pod("a", "Failed", at="2026-01-01T11:00:01Z"),
-        pod("b", "Succeeded", at="2026-01-01T11:00:02Z"),
-        pod("c", "Failed", at="2026-01-01T11:00:03Z"),
-        pod("d", "Failed", at="2026-01-01T11:00:04Z", meta=gone()),
+        job_pod("a", "Failed", at="2026-01-01T11:00:01Z"),
+        job_pod("b", "Succeeded", at="2026-01-01T11:00:02Z"),
+        job_pod("c", "Failed", at="2026-01-01T11:00:03Z"),
+        job_pod("d", "Failed", at="2026-01-01T11:00:04Z", meta=gone()),
     ]
     count, last = policies.failures_in_a_row(pods, job())
     assert (count, last and rfc3339(last)) == (1, "2026-01-01T11:00:03Z")
 
 
 def test_no_pod_is_made_during_the_pause(now: Any) -> None:
-    ended = pod("p", "Failed", at="2026-01-01T11:59:56Z")
+    ended = job_pod("p", "Failed", at="2026-01-01T11:59:56Z")
     result = reconcile(View(job(), (ended,)), now)
     assert of(result, Create) == []
     assert result.requeue_after == 6.0
@@ -164,20 +158,20 @@ def test_no_pod_is_made_during_the_pause(now: Any) -> None:
     ("what", "reason", "message"),
     [
         (
-            lambda: View(job(backoffLimit=0), (pod("p", "Failed"), pod("q"))),
+            lambda: View(job(backoffLimit=0), (job_pod("p", "Failed"), job_pod("q"))),
             "BackoffLimitExceeded",
             "Job has reached the specified backoff limit",
         ),
         (
             lambda: View(
                 job(restart="OnFailure", backoffLimit=2),
-                (pod("p", status={"containerStatuses": [{"name": "c", "restartCount": 2}]}),),
+                (job_pod("p", status={"containerStatuses": [{"name": "c", "restartCount": 2}]}),),
             ),
             "BackoffLimitExceeded",
             "Job has reached the specified backoff limit",
         ),
         (
-            lambda: View(job(activeDeadlineSeconds=3600), (pod("p"),)),
+            lambda: View(job(activeDeadlineSeconds=3600), (job_pod("p"),)),
             "DeadlineExceeded",
             "Job was active longer than specified deadline",
         ),
@@ -191,7 +185,7 @@ def test_no_pod_is_made_during_the_pause(now: Any) -> None:
                     maxFailedIndexes=0,
                     backoffLimit=99,
                 ),
-                (pod("p", "Failed", index=3), pod("q", index=1)),
+                (job_pod("p", "Failed", index=3), job_pod("q", index=1)),
             ),
             "MaxFailedIndexesExceeded",
             "Job has exceeded the specified maximal number of failed indexes",
@@ -213,7 +207,7 @@ def test_a_job_that_fails_says_why_and_stops_what_runs(now: Any, what: Any, reas
 def test_failed_follows_when_nothing_runs_and_all_is_counted(now: Any) -> None:
     target = {"type": "FailureTarget", "status": "True", "reason": "BackoffLimitExceeded", "message": "m"}
     status = {"conditions": [target], "uncountedTerminatedPods": {"failed": ["uid-p"]}}
-    still = reconcile(View(job(status), (pod("p", "Running", meta=gone(), tracked=False),)), now)
+    still = reconcile(View(job(status), (job_pod("p", "Running", meta=gone(), tracked=False),)), now)
     assert held(still) == [("FailureTarget", "BackoffLimitExceeded")]
     done = reconcile(View(job(status)), now)
     assert held(done) == [("FailureTarget", "BackoffLimitExceeded"), ("Failed", "BackoffLimitExceeded")]
@@ -240,7 +234,7 @@ def test_failed_follows_when_nothing_runs_and_all_is_counted(now: Any) -> None:
 def test_the_failure_policy_says_what_a_failure_means(now: Any, rule: Any, code: int, what: str) -> None:
     made = job(podFailurePolicy={"rules": [rule]}, podReplacementPolicy="Failed", backoffLimit=5)
     condition = {"type": "DisruptionTarget", "status": "True"}
-    ended = pod("p", "Failed", code=code, status={"conditions": [condition]})
+    ended = job_pod("p", "Failed", code=code, status={"conditions": [condition]})
     result = reconcile(View(made, (ended,)), now)
     uncounted = status_of(result)["uncountedTerminatedPods"]["failed"]
     if what == "fails":
@@ -258,7 +252,7 @@ def indexed(**more: Any) -> dict[str, Any]:
 
 
 def test_indexed_pods_know_their_index(now: Any) -> None:
-    result = reconcile(View(job({"completedIndexes": "0", "succeeded": 1}, **indexed()), (pod("p", index=1),)), now)
+    result = reconcile(View(job({"completedIndexes": "0", "succeeded": 1}, **indexed()), (job_pod("p", index=1),)), now)
     made = [create.document for create in of(result, Create)]
     assert [document["metadata"]["annotations"][INDEX] for document in made] == ["2", "3"]
     (first, _) = made
@@ -278,7 +272,7 @@ def test_indexed_pods_know_their_index(now: Any) -> None:
 
 
 def test_an_index_is_written_before_its_pod_is_let_go(now: Any) -> None:
-    ended = pod("p", "Succeeded", index=2)
+    ended = job_pod("p", "Succeeded", index=2)
     first = reconcile(View(job({"completedIndexes": "0,1", "succeeded": 2}, **indexed()), (ended,)), now)
     assert (status_of(first)["completedIndexes"], status_of(first)["succeeded"]) == ("0-2", 3)
     assert of(first, Patch) == []
@@ -287,7 +281,13 @@ def test_an_index_is_written_before_its_pod_is_let_go(now: Any) -> None:
 
 
 def test_of_two_pods_with_one_index_the_one_further_on_stays() -> None:
-    pods = [pod("a", index=0), pod("b", "Pending", index=0), pod("c"), pod("d", index=7), pod("e", index=1)]
+    pods = [
+        job_pod("a", index=0),
+        job_pod("b", "Pending", index=0),
+        job_pod("c"),
+        job_pod("d", index=7),
+        job_pod("e", index=1),
+    ]
     assert sorted(one.name for one in surplus(job(**indexed()), pods, 5)) == ["b", "c", "d"]
 
 
@@ -295,9 +295,9 @@ def test_each_index_has_its_own_limit_and_pause(now: Any) -> None:
     spec = indexed(backoffLimitPerIndex=1, backoffLimit=2**31 - 1, parallelism=5)
     first, last = "2026-01-01T11:59:57Z", "2026-01-01T11:00:00Z"
     pods = (
-        pod("fresh", "Failed", index=0, at=first, annotations={FAILURES: "0"}),
-        pod("old", "Failed", index=1, at=last, annotations={FAILURES: "0"}),
-        pod("spent", "Failed", index=2, at=last, annotations={FAILURES: "1"}),
+        job_pod("fresh", "Failed", index=0, at=first, annotations={FAILURES: "0"}),
+        job_pod("old", "Failed", index=1, at=last, annotations={FAILURES: "0"}),
+        job_pod("spent", "Failed", index=2, at=last, annotations={FAILURES: "1"}),
     )
     result = reconcile(View(job({"failedIndexes": ""}, **spec), pods), now)
     made = {c.document["metadata"]["annotations"][INDEX]: c.document for c in of(result, Create)}
@@ -330,7 +330,7 @@ def test_a_job_with_failed_indexes_fails_when_the_others_are_done(now: Any) -> N
 )
 def test_the_success_policy_ends_a_job_early(now: Any, rule: Any, done: str, met: bool) -> None:
     made = job({"completedIndexes": done, "succeeded": 2}, **indexed(successPolicy={"rules": [rule]}))
-    result = reconcile(View(made, (pod("p", index=1), pod("q", index=2), pod("r", index=4))), now)
+    result = reconcile(View(made, (job_pod("p", index=1), job_pod("q", index=2), job_pod("r", index=4))), now)
     assert [delete.name for delete in of(result, Delete)] == (["p", "q", "r"] if met else [])
     assert (held(result) == [("SuccessCriteriaMet", "SuccessPolicy")]) == met
     assert status_of(result)["uncountedTerminatedPods"]["failed"] is None, "what is stopped by success did not fail"
@@ -356,26 +356,26 @@ def test_indexes_are_written_shortly(text: str, indexes: list[int]) -> None:
 
 
 def test_pods_of_a_job_that_is_gone_or_over_are_let_go(now: Any) -> None:
-    stray = pod("p", "Succeeded")
+    stray = job_pod("p", "Succeeded")
     for view in (View(None, orphans=(stray,)), View(job(), (), (stray,))):
         assert [patch.name for patch in of(reconcile(view, now), Patch)] == ["p"]
     over = job({"conditions": [{"type": "Complete", "status": "True"}]})
-    result = reconcile(View(over, (pod("p"), pod("q", tracked=False))), now)
+    result = reconcile(View(over, (job_pod("p"), job_pod("q", tracked=False))), now)
     assert [type(intent) for intent in result.intents] == [Patch]
 
 
 def test_a_pod_waits_for_its_job_or_for_nobody() -> None:
-    assert waiting_for(pod("p")) == ("default/work",)
-    assert waiting_for(pod("p", meta={"ownerReferences": []})) == ("default/",)
-    assert waiting_for(pod("p", tracked=False)) == ()
+    assert waiting_for(job_pod("p")) == ("default/work",)
+    assert waiting_for(job_pod("p", meta={"ownerReferences": []})) == ("default/",)
+    assert waiting_for(job_pod("p", tracked=False)) == ()
 
 
 def test_another_managers_job_is_left_alone(now: Any) -> None:
-    assert reconcile(View(job(managedBy="acme.io/queue"), (pod("p", "Succeeded"),)), now).intents == ()
+    assert reconcile(View(job(managedBy="acme.io/queue"), (job_pod("p", "Succeeded"),)), now).intents == ()
 
 
 def test_orphans_are_adopted_with_the_finalizer(now: Any) -> None:
-    free = pod("p", tracked=False, meta={"ownerReferences": []})
+    free = job_pod("p", tracked=False, meta={"ownerReferences": []})
     (patch,) = of(reconcile(View(job(), (free,)), now), Patch)
     assert patch.patch["metadata"]["finalizers"] == [FINALIZER]
     assert patch.patch["metadata"]["ownerReferences"][0]["uid"] == "uid-work"
@@ -394,9 +394,9 @@ def test_a_success_policy_may_name_billions_of_indexes(now: Any) -> None:
 
 
 def test_a_failed_job_stops_pods_that_kept_failing_and_deletes_the_others(now: Any) -> None:
-    failing = pod("failing", status={"containerStatuses": [{"name": "c", "restartCount": 2}]})
+    failing = job_pod("failing", status={"containerStatuses": [{"name": "c", "restartCount": 2}]})
     failed_job = job(restart="OnFailure", backoffLimit=2, parallelism=2)
-    result = reconcile(View(failed_job, (failing, pod("healthy"))), now)
+    result = reconcile(View(failed_job, (failing, job_pod("healthy"))), now)
     assert [one.name for one in of(result, Delete)] == ["healthy"]
     assert [(one.name, one.patch["spec"]) for one in of(result, Patch)] == [("failing", {"activeDeadlineSeconds": 1})]
 
