@@ -37,6 +37,7 @@ from steersman.clock import parse_time
 from steersman_cli.backup.restic import BackupError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
 from steersman_common import snapshots
+from steersman_common.scratch import scratch_directory
 
 FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
 TAG: Final = "steersman"
@@ -367,7 +368,7 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
         except BackupError as error:
             damaged.append(Omission(part.file, str(error)))
     if STATE in backup.files:
-        with tempfile.TemporaryDirectory() as directory:
+        with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
             (path := Path(directory, STATE)).write_bytes(backup.files[STATE])
             try:
                 snapshots.verify(path)

@@ -31,6 +31,7 @@ from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import backups, snapshots
+from steersman_common.scratch import scratch_directory
 from steersman_common.volumedata import State, volume_state
 
 PAGE: Final = 500  # objects per request
@@ -98,7 +99,7 @@ class Creator:
         if (await self.client.members()).etcd:
             manifest.skipped.append(Omission("the control plane's state", "it is in etcd: use `etcdctl snapshot save`"))
             return {}
-        with tempfile.TemporaryDirectory() as directory:
+        with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
             path = Path(directory, catalog.STATE)
             try:
                 await snapshots.save(self.client.snapshot_parts(), path)

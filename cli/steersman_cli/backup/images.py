@@ -15,6 +15,7 @@ from steersman_cli.images import archives, transfer
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.images.reference import Reference, parse
+from steersman_common.scratch import scratch_directory
 
 FILE: Final = "images.tar"
 ALL: Final = "the cluster's images"  # the subject of a manifest's failure that affects all images
@@ -72,7 +73,7 @@ def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Refere
     if not needed or part is None:
         return []
     progress.begin(f"restoring {len(needed)} image{'s' * (len(needed) != 1)}", part.size)
-    with tempfile.TemporaryDirectory() as directory:
+    with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
         path = Path(directory, FILE)
         with path.open("wb") as file:
             for chunk in backup.read(part):

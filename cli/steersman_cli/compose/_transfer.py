@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory
 from steersman import streams
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman_common.scratch import scratch_directory
 
 
 async def copy_in(client: AsyncClient, pod: str, source: Path, target: str, *, contents: bool, owners: bool) -> None:
@@ -28,7 +29,7 @@ async def copy_out(client: AsyncClient, pod: str, source: str, target: Path, *, 
     """Copy out of a container, and return the names that were skipped. Raises ApiError, OSError."""
     if not contents:
         return await streams.copy_from(client, pod, source, target)
-    with TemporaryDirectory() as directory:
+    with TemporaryDirectory(dir=scratch_directory()) as directory:
         copy = Path(directory, "copy")
         skipped = await streams.copy_from(client, pod, source, copy)
         await asyncio.to_thread(shutil.copytree, copy, target, dirs_exist_ok=True)

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Final
 
+from steersman_common import scratch
 from steersman_common.images import expansion, reference
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images.packing import unpacked
@@ -226,7 +227,11 @@ def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
     if isinstance(source, Path) and source.is_dir():
         yield Archive(source)
         return
-    with tempfile.TemporaryFile() if not isinstance(source, Path) else source.open("rb") as file:
+    with (
+        tempfile.TemporaryFile(dir=scratch.scratch_directory())
+        if not isinstance(source, Path)
+        else source.open("rb") as file
+    ):
         if not isinstance(source, Path):
             shutil.copyfileobj(source, file, PIECE)
             file.seek(0)

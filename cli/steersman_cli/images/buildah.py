@@ -26,7 +26,7 @@ from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.machine import debian
-from steersman_common import shell
+from steersman_common import scratch, shell
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
 
@@ -254,7 +254,7 @@ def _rootless_advice(subuid: Path = Path("/etc/subuid")) -> str:
 def buildah(cluster: ClusterConfig, program: str = "buildah") -> Iterator[Buildah]:
     """Set up buildah with the user's credentials for a cluster. Call `ensure` first to install it."""
     server = server_of(cluster).removeprefix("https://").rstrip("/")
-    with tempfile.TemporaryDirectory(prefix="steer-image-") as directory:
+    with tempfile.TemporaryDirectory(prefix="steer-image-", dir=scratch.scratch_directory()) as directory:
         certificates = Path(directory) / "certificates"
         certificates.mkdir()
         for path, name in ((cluster.ca, "ca.crt"), (cluster.certificate, "client.cert"), (cluster.key, "client.key")):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import shutil
-import tempfile
 from typing import IO, Final
+
+from steersman_common.scratch import scratch_directory
 
 ALWAYS_ALLOWED: Final = 1 << 30  # bytes that any archive may expand to
 RATIO_LIMIT: Final = 200  # the maximum compression ratio above that size; image archives have 2 to 5
@@ -21,7 +22,7 @@ def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int, al
 
     `allowed` replaces ALWAYS_ALLOWED.
     """
-    limit, directory = max(allowed or ALWAYS_ALLOWED, RATIO_LIMIT * compressed_size), tempfile.gettempdir()
+    limit, directory = max(allowed or ALWAYS_ALLOWED, RATIO_LIMIT * compressed_size), scratch_directory()
     free = shutil.disk_usage(directory).free - DISK_RESERVE
     written = 0
     while piece := source.read(_PIECE):

@@ -14,6 +14,7 @@ from typing import IO, Any, Final
 
 import zstandard
 
+from steersman_common import scratch
 from steersman_common.images import expansion
 
 _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
@@ -38,7 +39,7 @@ def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
     if opener is None:
         yield file
         return
-    with tempfile.TemporaryFile() as plain:
+    with tempfile.TemporaryFile(dir=scratch.scratch_directory()) as plain:
         try:
             with opener(file) as stream:
                 expansion.copy_expanded(stream, plain, size, allowed)

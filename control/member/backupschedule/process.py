@@ -25,6 +25,7 @@ from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common.backupjob import STOP_S, Action, Report, Request
 from steersman_common.backups import SCHEDULE_USER
+from steersman_common.scratch import scratch_directory
 
 LINE_LIMIT: Final = 1 << 20
 
@@ -51,7 +52,9 @@ class JobRunner:
                 lifetime = dt.timedelta(seconds=timeout_s + STOP_S)
                 credentials = pki.authority(SystemClock()).issue_user(SCHEDULE_USER, [MASTERS], lifetime)
                 certificate, key = credentials.certificate, credentials.key
-            directory = tempfile.TemporaryDirectory(prefix="steersman-backup-", ignore_cleanup_errors=True)
+            directory = tempfile.TemporaryDirectory(
+                prefix="steersman-backup-", ignore_cleanup_errors=True, dir=scratch_directory()
+            )
             child = await asyncio.create_subprocess_exec(
                 *steersman_servers.command("backup-job"),
                 stdin=pipe,

@@ -30,6 +30,7 @@ from steersman_cli.machine.offline import offline
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
+from steersman_common.scratch import scratch_directory
 
 PROGRAMS = ("docker", "buildah", "podman")  # in the order of preference
 OLDEST_DOCKER = (23,)  # the first version with named build contexts
@@ -128,7 +129,7 @@ class Builder:
             self._backend.build(context, names, options, variables)
             return
         content = request.dockerfile.read_bytes() if request.dockerfile else self._standard_input()
-        with tempfile.TemporaryDirectory(prefix="steer-build-") as directory:
+        with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
             try:
                 parsed = parser.parse(content.decode("utf-8-sig", "surrogateescape"))
                 evaluator = Evaluator(parsed, request.arguments, request.platform, cache(self._config_of))
@@ -185,7 +186,7 @@ class Builder:
     def _config_of(self, image: str, platform: Platform) -> dict[str, Any]:
         """Return a base image's configuration. A trivial build resolves the image as the real build will."""
         name = parse(f"localhost/steersman-inspect:{SystemEntropy().token(12)}")
-        with tempfile.TemporaryDirectory(prefix="steer-build-") as directory:
+        with tempfile.TemporaryDirectory(prefix="steer-build-", dir=scratch_directory()) as directory:
             Path(directory, "Dockerfile").write_text(f"FROM {image}\n", encoding="utf-8")
             self._backend.build(directory, [name], ["--quiet", "--platform", str(platform)])
         config = self._backend.config_of(name)

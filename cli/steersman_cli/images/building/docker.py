@@ -26,6 +26,7 @@ from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
+from steersman_common.scratch import scratch_directory
 
 BASES = "steersman.invalid/base"  # a domain that never resolves
 
@@ -85,7 +86,7 @@ class Docker:
 
     def push_to_cluster(self, name: Reference) -> None:
         """Load an image of Docker into the cluster. Raises BuildError, ApiError."""
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=scratch_directory()) as file:
             _run("save", str(name), stdout=file)
             file.seek(0)
             with archives.opened(file) as archive, ClusterRegistry.of(self._cluster) as registry:
@@ -104,7 +105,7 @@ class Docker:
 
 
 def _load(registry: ClusterRegistry, name: Reference, manifest: image_manifests.Manifest, private: Reference) -> None:
-    with tempfile.TemporaryFile() as file:
+    with tempfile.TemporaryFile(dir=scratch_directory()) as file:
         writer = archives.ArchiveWriter(file)
         writer.add(manifest.digest, len(manifest.data), io.BytesIO(manifest.data))
         for part in image_manifests.parts_of(manifest.document):
