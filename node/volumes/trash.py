@@ -289,9 +289,11 @@ class Trash:
         requested = {trashed.uid: trashed for trashed in victims}
         for trashed in self._unused():
             if trashed.uid in requested and (trashed.state == ERASING or trashed is requested[trashed.uid]):
+                size, inodes = self._progress[trashed.uid].usage or (0, 0)
                 await self._advance(trashed, needs_space=True)
                 if trashed.state == ERASING or self._progress[trashed.uid].is_empty:
-                    self._warn(trashed, "TrashErasedEarly", "was erased from the trash to free disk space")
+                    freed = f"{size / 2**20:.1f} MiB and {inodes + 1} inodes"
+                    self._warn(trashed, "TrashErasedEarly", f"was erased from the trash to free disk space: {freed}")
         await self._sleep(TICK_S)  # measure again only when the file system shows the freed blocks
 
     def _report(self, trashed: TrashedVolume) -> None:

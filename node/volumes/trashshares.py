@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 GUARANTEED: Final = 0.1  # of a disk; less than the default eviction threshold, so the writer is evicted first
+LAST_RESERVE: Final = 0.1  # of the margin: what guaranteed volumes must leave free if the whole margin is out of reach
 
 
 class Entry(NamedTuple):
@@ -46,13 +47,18 @@ def choose(entries: Sequence[Entry], missing: float, last: set[Entry]) -> list[E
         used[entry.namespace] -= entry.size
         missing -= entry.size
         chosen.append(entry)
+    for entry in chosen[::-1]:  # a large volume can make the smaller ones before it unnecessary
+        if entry.size <= -missing:
+            chosen.remove(entry)
+            missing += entry.size
     return chosen
 
 
 def for_shortage(entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float) -> list[Entry]:
     """Choose the volumes to erase so that the disk stays `margin` above its eviction threshold."""
     spare = sum(entry.size for entry in entries if entry not in kept)
-    return choose(entries, max(min(threshold + margin - free, spare), margin - free), kept)
+    least = margin if free + sum(entry.size for entry in entries) >= margin else margin * LAST_RESERVE
+    return choose(entries, max(min(threshold + margin - free, spare), least - free), kept)
 
 
 def for_reservation(entries: Sequence[Entry], kept: set[Entry], namespace: str, missing: int) -> list[Entry]:
