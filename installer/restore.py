@@ -294,7 +294,9 @@ def _restore_data(
         missing = _missing_nodes(host, client, timeout_s)
         if delete_missing:
             missing = [name for name in missing if not _delete_if_off(host, client, name)]
-        return client.call(lambda api: Restorer(VolumeRestorer(api, backup, progress), registry).everything()), missing
+        return client.call(
+            lambda api: Restorer(VolumeRestorer(api, backup, progress, keep_changes=True), registry).everything()
+        ), missing
 
 
 def _missing_nodes(host: Host, client: Client, timeout_s: float) -> list[str]:

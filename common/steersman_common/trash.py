@@ -18,8 +18,9 @@ from steersman import quantity
 from steersman.types import Namespace
 from steersman.types.meta import KubeObject, View
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.durations import parse_duration
+from steersman_common.durations import human_duration, parse_duration
 from steersman_common.localvolumes import FINALIZER, is_local
+from steersman_common.shell import shell_command
 
 if TYPE_CHECKING:
     from steersman.client import AsyncClient
@@ -96,6 +97,19 @@ def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settin
     if not is_local(volume) or volume.spec.persistent_volume_reclaim_policy != "Delete":
         return 0.0
     return _configured_period(volume, storage_class, settings) or 0.0
+
+
+def fate_of(volume: PersistentVolume, period_s: float) -> str:
+    """Say what happens to a claim's data when the claim is deleted."""
+    if volume.spec.persistent_volume_reclaim_policy == "Retain":
+        return f"its data stays in the released volume {volume.name}"
+    return f"its data goes to the trash for up to {human_duration(period_s)}" if period_s else "its data is erased"
+
+
+def restore_advice(volume: str, claim: str, namespace: str | None) -> str:
+    """Say how to get a trashed volume's data while its claim's name is taken."""
+    command = shell_command("steer volume restore {} --claim {}-{}", volume, claim, volume[-6:], namespace=namespace)
+    return f"To get it in a second claim, run `{command}`"
 
 
 async def period_of_replaced(client: AsyncClient, volume: PersistentVolume) -> float:

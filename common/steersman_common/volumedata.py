@@ -12,17 +12,22 @@ The functions take objects as the API serves them, from a cluster or from a back
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+from steersman.types import Pod
 from steersman_common import localvolumes as local
+from steersman_common.references import claim_names
+from steersman_common.shell import shell_command
 
 Document = Mapping[str, Any]
 
 DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set it only once the data is in place
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
+# Annotation of a claim: the backup that overwrites it together with other claims. Agents start no pod on such a claim.
+SWAPPING: Final = "steersman.io/swapping"
 
 
 class State(StrEnum):
@@ -52,6 +57,11 @@ def belongs_to(volume: Document, claim: Document) -> bool:
     return bool((volume["spec"].get("claimRef") or {}).get("uid") == claim["metadata"]["uid"])
 
 
+def claim_users(pods: Iterable[Pod], claim: str) -> list[Pod]:
+    """Return those of a namespace's pods that may have a claim mounted: the scheduled, unfinished ones that name it."""
+    return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]
+
+
 def volume_state(volume: Document) -> State:
     """Return the state of a PersistentVolume's data, as its node last reported it."""
     annotations = _annotations(volume)
@@ -76,7 +86,18 @@ def claim_state(claim: Document, volume: Document | None) -> State:
 
 def awaited_backup(claim: Document) -> str:
     """Return the ID of the backup whose data a claim is still waiting for, or ""."""
-    return _annotations(claim).get(RESTORING, "") if claim_state(claim, None) == State.FILLING else ""
+    annotations, is_filling = _annotations(claim), claim_state(claim, None) == State.FILLING
+    return annotations.get(SWAPPING) or (annotations.get(RESTORING, "") if is_filling else "")
+
+
+def swapping_message(namespace: str, claim: str, backup: str) -> str:
+    """Explain the annotation SWAPPING, and what to do if its restore was interrupted."""
+    command = shell_command("steer annotate pvc {} {}-", claim, SWAPPING, namespace=namespace)
+    return (
+        f"backup {backup} is being restored into {claim} and other claims, so they may have a mix of old and restored "
+        "data. If the restore was interrupted, stop their pods and repeat it with --overwrite. To use this claim as "
+        f"it is, run `{command}`"
+    )
 
 
 def problem(claim: Document | None, volume: Document | None, expected_id: str) -> str:

@@ -37,8 +37,8 @@ from control.admission import (
     storageclass,
     sysctls,
     tracecollectors,
-    trasheddata,
     trashperiod,
+    volumedata,
 )
 from control.admission.chain import (
     CONNECT,
@@ -69,6 +69,8 @@ MUTATING: Final[tuple[Step, ...]] = (
     defaultingressclass.admit,
     foreignsettings.admit,
     limitranger.admit,
+    volumedata.admit_claim,
+    volumedata.admit_volume,
 )
 # These steps see the document as it will be stored, after the mutating steps and webhooks.
 VALIDATING: Final[tuple[Step, ...]] = (
@@ -84,7 +86,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     tracecollectors.validate,
     proxysettings.validate,
     imagequota.validate,
-    trasheddata.validate,
+    volumedata.validate,
     trashperiod.validate,
     foreignsettings.validate,
 )
@@ -113,7 +115,9 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     tracecollectors.validate: frozenset((("services", ""),)),
     imagequota.validate: frozenset((("namespaces", ""),)),
     proxysettings.validate: frozenset((("namespaces", ""), ("configmaps", ""))),
-    trasheddata.validate: frozenset((("persistentvolumes", ""),)),
+    volumedata.admit_claim: frozenset((_CLAIMS,)),
+    volumedata.admit_volume: frozenset((("persistentvolumes", ""),)),
+    volumedata.validate: frozenset((("persistentvolumes", ""),)),
     trashperiod.validate: frozenset(
         (_CLAIMS, ("namespaces", ""), ("persistentvolumes", ""), ("storageclasses", "storage.k8s.io"))
     ),

@@ -18,6 +18,7 @@ import asyncio
 from typing import Any, NamedTuple
 
 import grpc.aio
+import msgspec
 
 from control.sessions.coordinator import Coordinator
 from control.sessions.documents import PodDocument
@@ -29,8 +30,10 @@ from control.transport.rpc import StreamWriter
 from steersman._streamframes import POD_STARTING, FrameQueue
 from steersman.clock import Entropy
 from steersman.errors import ApiError, Cause, bad_request, not_found, unavailable
+from steersman.types import KubeObject
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
+from steersman_common.volumedata import State, claim_users, volume_state
 
 Frame = streams_pb2.StreamFrame
 
@@ -106,9 +109,27 @@ def target_of(feeds: Feeds, start: Frame) -> Target:
         node = getattr(start, kind).node
         if feeds.get("Node", node) is None:
             raise not_found("nodes", node)
+        for volume in start.volumes.volumes if start.volumes.mode == start.volumes.IMPORT_OVERWRITE else ():
+            _check_unused_elsewhere(feeds, volume)
         return Target(node, start)
     start, pod = _resolve_pod(feeds, start)
     return Target(pod.node_name, start, pod.name)
+
+
+def _check_unused_elsewhere(feeds: Feeds, document: bytes) -> None:
+    """Refuse to overwrite a shared volume that is in use. An agent knows only its own node's pods. Raises ApiError."""
+    try:
+        volume = feeds.volumes.get("", KubeObject.decode(document).name)
+    except msgspec.MsgspecError:
+        return  # the agent explains what is wrong
+    if (
+        volume
+        and "hostPath" in (stored := msgspec.json.decode(volume.raw))["spec"]
+        and volume_state(stored) == State.LIVE
+    ):
+        pods = (Pod.decode(pod.raw) for pod in feeds.pods.by_index("PersistentVolumeClaim", volume.claim))
+        if users := claim_users(pods, volume.claim.partition("/")[2]):
+            raise bad_request(f"the pod {users[0].key} uses the volume: stop the pod first")
 
 
 def _resolve_pod(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:

@@ -14,7 +14,8 @@ from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
 from steersman.types.core import Pod, Volume
 from steersman_common.intree import DRIVERS
-from steersman_common.references import claim_name
+from steersman_common.references import claim_name, claim_names
+from steersman_common.volumedata import SWAPPING, swapping_message
 
 Plugins = Mapping[str, VolumePlugin]  # by source
 
@@ -70,6 +71,14 @@ def find(pod: Pod, volume: Volume, surroundings: Surroundings, plugins: Plugins)
     return plugins[source], VolumeUse(
         pod, volume.name, persistent_volume.spec[source], persistent_volume, read_only, surroundings
     )
+
+
+def check_not_swapping(pod: Pod, surroundings: Surroundings) -> None:
+    """Raise ConfigError if a restore is overwriting any of a pod's claims."""
+    for name in claim_names(pod):
+        claim = surroundings.claims.get(f"{pod.namespace}/{name}")
+        if claim is not None and (backup := claim.metadata.annotations.get(SWAPPING)):
+            raise ConfigError(swapping_message(pod.namespace, name, backup))
 
 
 def volume_of(pod: Pod, volume: Volume, surroundings: Surroundings) -> PersistentVolume:

@@ -55,6 +55,8 @@ class ServedVolumes:
     def set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
+        if not surroundings.resumed:
+            claims.check_not_swapping(pod, surroundings)
         plugin, use = claims.find(pod, volume, surroundings, self._plugins)
         with state.lock:
             if state.gone:

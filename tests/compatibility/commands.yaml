@@ -155,6 +155,7 @@ steer backup restore --all: {takes: nothing}
 steer backup restore --claim: {takes: text}
 steer backup restore --control-plane: {takes: directory}
 steer backup restore --into: {takes: text}
+steer backup restore --keep-changes: {takes: nothing}
 steer backup restore --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup restore --overwrite: {takes: nothing}
 steer backup restore --password-file: {takes: file}
@@ -1659,6 +1660,7 @@ steer package rollback --force: {takes: nothing}
 steer package rollback --force-conflicts: {takes: nothing}
 steer package rollback --force-replace: {takes: nothing}
 steer package rollback --history-max: {takes: integer range, default: 10}
+steer package rollback --ignore-missing-data: {takes: nothing}
 steer package rollback --no-hooks: {takes: nothing}
 steer package rollback --output: {takes: choice, choices: [text, json], default: text}
 steer package rollback --server-side: {takes: choice, choices: ['true', 'false', auto], default: auto}

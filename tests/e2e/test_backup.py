@@ -3,58 +3,14 @@
 from __future__ import annotations
 
 import json
-import re
-import shlex
 import subprocess
 from pathlib import Path
 
-from lab.drill.applications import BUSYBOX, stateful_set
+from lab.drill.applications import BUSYBOX
 from steersman.types import Pod
-from tests.e2e.raised import Document, Lab, eventually
-from tests.restic import create_repository
-
-HOOK = "{}.hook.backup.velero.io/command"
-
-
-def database() -> Document:
-    mounts = [{"name": "data", "mountPath": "/data"}]
-    container = {"name": "c", "image": BUSYBOX, "command": ["sleep", "86400"], "volumeMounts": mounts}
-    document = stateful_set("db", 1, containers=[container])
-    document["spec"]["template"]["metadata"]["annotations"] = {
-        HOOK.format(phase): json.dumps(["sh", "-c", f"echo {phase} >>/data/hooks"]) for phase in ("pre", "post")
-    }
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
-    document["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
-    return document
-
-
-def repository_flags(directory: Path) -> tuple[str, ...]:
-    (directory / "password").write_text("correct horse")
-    create_repository(directory / "repository", "correct horse")
-    return (
-        "--repo",
-        str(directory / "repository"),
-        "--password-file",
-        str(directory / "password"),
-        "--restic-flag=--no-cache",
-    )
-
-
-def start_database(lab: Lab, namespace: str) -> str:
-    """Start a pod whose volume holds one row. Returns the volume's name."""
-    lab.apply(database(), namespace=namespace)
-    lab.wait_count(namespace, "", 1)
-    lab.in_pod(namespace, "db-0", "echo saved >/data/rows")
-    volume = lab.client.get("persistentvolumeclaims", "data-db-0", namespace)["spec"]["volumeName"]
-    eventually(
-        lambda: "steersman.io/layout" in str(lab.client.get("persistentvolumes", volume)), "the volume is reported"
-    )
-    return volume
-
-
-def scale(lab: Lab, namespace: str, replicas: int) -> None:
-    lab.client.patch("statefulsets", "db", {"spec": {"replicas": replicas}}, namespace)
-    eventually(lambda: len(lab.pods(namespace)) == len(lab.ready_pods(namespace)) == replicas, f"{replicas} pods")
+from tests.e2e.advice import follow
+from tests.e2e.raised import Lab
+from tests.e2e.sampledata import HOOK, database, repository_flags, scale, start_database
 
 
 def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, namespace: str, tmp_path: Path) -> None:
@@ -110,9 +66,6 @@ def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace
     flags = repository_flags(tmp_path)
     restore = ("backup", "restore", "-n", namespace, *flags)
 
-    def advice(output: str, start: str) -> list[str]:
-        return shlex.split(re.findall(f"`steer ({start}[^`]+)`", output)[-1])
-
     def rows(claim: str) -> str:
         volume = lab.client.get("pv", lab.client.get("pvc", claim, namespace)["spec"]["volumeName"])
         node = volume["metadata"]["annotations"]["volume.kubernetes.io/selected-node"]
@@ -141,9 +94,9 @@ def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace
     done = lab.run(*restore, "--overwrite")
     assert done.returncode == 0, done.stderr
     lab.steer(*restore)
-    lab.steer(*advice(done.stderr, "backup restore"), *flags)
+    follow(lab, done.stderr, "backup.restore: steer backup restore {} --claim {}/{}", *flags)
     assert rows("data-db-0") == rows("data-db-1") == rows(released) == "old-rows\n"
-    lab.steer(*(command := advice(done.stderr, "volume restore")))
+    command = follow(lab, done.stderr, "steersman_common.trash: steer volume restore {} --claim {}-{}")
     assert rows(command[command.index("--claim") + 1]) == "new-rows\n"
 
 

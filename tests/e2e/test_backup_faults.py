@@ -17,7 +17,7 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
-from tests.e2e.test_backup import database, repository_flags, scale, start_database
+from tests.e2e.sampledata import database, repository_flags, scale, start_database
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 
 pytestmark = pytest.mark.suite("interruptions")
@@ -173,7 +173,9 @@ def test_a_volume_and_its_adopted_copy_never_share_their_data(lab: Lab, namespac
     scale(lab, namespace, 0)
     lab.steer("backup", "create", *flags)
     restore = ("backup", "restore", "-n", namespace, "--overwrite", *flags)
-    lab.steer(*restore, "--to", other)
+    move = ["volume", "move", volume, "--to", other]
+    assert run(move, lab.environment, target="kill at Objects.Create #3").status < 0  # before the old copy is deleted
+    lab.steer("annotate", "pv", volume, "steersman.io/moved-from-")
     lab.steer("volume", "adopt", volume, "--claim", "copy", "-n", namespace)
     assert "choose another node" in lab.run(*restore, "--to", home).stderr
     lab.steer("delete", "pvc/copy", "-n", namespace)

@@ -19,7 +19,7 @@ from net.kernel import netns
 from steersman.clock import SystemClock, parse_time
 from tests.e2e.backup import s3, sftp
 from tests.e2e.raised import Document, Lab, eventually, own_topology
-from tests.e2e.test_backup import HOOK, database
+from tests.e2e.sampledata import HOOK, database
 
 pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd"), pytest.mark.timeout(1800)]
 SET = ("backup", "schedule", "set", "@yearly", "--keep", "1")

@@ -3,30 +3,24 @@
 from __future__ import annotations
 
 import json
-import re
-import shlex
 import subprocess
 from pathlib import Path
 
 from steersman_common.trash import TrashedVolume
+from tests.e2e.advice import follow
 from tests.e2e.raised import STEER, Lab, eventually
-from tests.e2e.test_backup import database, scale, start_database
+from tests.e2e.sampledata import database, scale, start_database
 
 RETENTION = "persistentVolumeClaimRetentionPolicy"
-
-
-def follow(lab: Lab, message: str) -> None:
-    commands = re.findall(r"`steer ([^`]+)`", message)
-    assert commands, message
-    for command in commands:
-        lab.steer(*shlex.split(command))
 
 
 def test_the_advice_of_move_and_replace_keeps_the_data(lab: Lab, namespace: str) -> None:
     volume = start_database(lab, namespace)
     lab.client.patch("statefulsets", "db", {"spec": {RETENTION: {"whenScaled": "Delete"}}}, namespace)
     move = ("volume", "move", f"{namespace}/data-db-0")
-    follow(lab, lab.run(*move).stderr)
+    refusal = lab.run(*move).stderr
+    follow(lab, refusal, "volumes.placement: steer patch {} -p {}")
+    follow(lab, refusal, "volumes.placement: steer scale {} --replicas 0")
     eventually(lambda: not lab.pods(namespace), "the pod has stopped")
     lab.steer(*move)
     scale(lab, namespace, 1)
@@ -40,8 +34,8 @@ def test_the_advice_of_move_and_replace_keeps_the_data(lab: Lab, namespace: str)
     scale(lab, namespace, 0)
     warning = lab.run("replace", "--force", "-f", "-", stdin=empty).stderr
     eventually(lambda: lab.client.get(TrashedVolume, volume), "the volume is in the trash")
-    follow(lab, warning)
-    assert lab.client.get("persistentvolumeclaims", "data-db-0-old", namespace)["spec"]["volumeName"] == volume
+    second = follow(lab, warning, "steersman_common.trash: steer volume restore {} --claim {}-{}")[4]
+    assert lab.client.get("persistentvolumeclaims", second, namespace)["spec"]["volumeName"] == volume
 
 
 def test_a_rollback_brings_back_the_data_of_a_stateful_set(lab: Lab, namespace: str, tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """Claims keep their data in generated histories of real commands. `datahistories.model` has the invariants.
 
 STEERSMAN_DATA_STEPS is the least number of steps, and STEERSMAN_DATA_SEED the seed of the first history.
+STEERSMAN_DATA_ACTIONS is a regular expression that selects the actions.
 """
 
 from __future__ import annotations

@@ -2,95 +2,25 @@
 
 from __future__ import annotations
 
-import io
-import tarfile
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from unittest.mock import Mock
-from uuid import uuid4
 
 import pytest
 
 from lab.drill.applications import BUSYBOX
-from steersman.client import AsyncClient
 from steersman.types import Node
 from steersman_cli.volumes import placement, transfer
-from steersman_cli.volumes.listing import Volume, list_volumes
 from steersman_cli.volumes.moving import move
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_cli.volumes.recovery import CLAIMS, VolumeError
 from steersman_common import localvolumes as local
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
+from tests.e2e.sampledata import Claim
 from tests.interruptions import Scenario, interrupt_each_step, run
 
 WITHOUT_VOLUME = "kill at Objects.Create #2"  # the old PersistentVolume is deleted, and the new one does not exist yet
 BEFORE_DELETION = "kill at Objects.Delete #1"
-
-
-async def write_file(client: AsyncClient, node: str, volume: Document, name: str) -> None:
-    async def archive() -> AsyncIterator[bytes]:
-        with tarfile.open(fileobj=(buffer := io.BytesIO()), mode="w") as tar:
-            tar.addfile(tarfile.TarInfo(name))
-        yield buffer.getvalue()
-
-    await transfer.import_volume(client, node, volume, archive(), Mock(), overwrite=True)
-
-
-async def file_names(client: AsyncClient, node: str, volume: Document) -> list[str]:
-    async with transfer.exported(client, node, [volume], unused=True) as export:
-        data = b"".join([chunk async for chunk in export.next_archive()])
-    with tarfile.open(fileobj=io.BytesIO(data)) as tar:
-        return [member.name.removeprefix("./") for member in tar if member.isfile()]
-
-
-class Claim:
-    """A new claim on the first node, with the file `rows`."""
-
-    def __init__(self, lab: Lab, namespace: str) -> None:
-        self.client, self.namespace, self.name = lab.client, namespace, f"data-{uuid4()}"
-        self.source, self.target = lab.nodes[:2]
-        self.command = ["-n", namespace, "volume", "move", self.name, "--to", self.target]
-        self.env = {"STEERSMAN_CONFIG": str(lab.config)}
-        metadata = {"name": self.name, "annotations": {local.SELECTED_NODE: self.source}}
-        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}}
-        lab.apply(
-            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec},
-            namespace=namespace,
-        )
-        self.volume_name = eventually(lambda: self.get()["spec"].get("volumeName"), "a volume")
-        self.volume = self.client.get(VOLUMES, self.volume_name)
-        self.write(self.source, "rows")
-        self.annotate({"example.com/owner": "shop"})
-        eventually(lambda: local.LAYOUT in str(self.client.get(VOLUMES, self.volume_name)), "the node's report")
-
-    def get(self) -> Document:
-        return self.client.get(CLAIMS, self.name, self.namespace)
-
-    def annotate(self, annotations: Document) -> None:
-        self.client.patch(VOLUMES, self.volume_name, {"metadata": {"annotations": annotations}})
-
-    def write(self, node: str, name: str) -> None:
-        self.client.call(lambda client: write_file(client, node, self.volume, name))
-
-    def files(self, node: str) -> list[str]:
-        return self.client.call(lambda client: file_names(client, node, self.volume))
-
-    def copies(self) -> list[Volume]:
-        return [copy for copy in self.client.call(list_volumes).volumes if copy.name.startswith(self.volume_name)]
-
-    def assert_data_exists(self, _result: object) -> None:
-        homes = [copy.node for copy in self.copies() if copy.name == self.volume_name and copy.status != "Orphaned"]
-        assert self.files(homes[0] if homes else self.target) == ["rows"]
-
-    def state(self) -> Document:
-        volume = self.client.get(VOLUMES, self.volume_name)
-        eventually(lambda: self.get()["status"]["phase"] == "Bound", "the claim is bound")
-        return {
-            "copies": [(copy.node, self.files(copy.node)) for copy in self.copies()],
-            "policy": volume["spec"]["persistentVolumeReclaimPolicy"],
-            "finalizers": sorted(volume["metadata"]["finalizers"]),
-            "annotations": volume["metadata"]["annotations"] | {local.ACTUAL_CAPACITY: "reported later"},
-        }
 
 
 @contextmanager

@@ -25,6 +25,7 @@ from steersman.clock import SystemEntropy
 from steersman_cli.images.archives import ArchiveWriter
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
 from steersman_common.images.reference import parse
+from tests.e2e.advice import follow
 from tests.e2e.backup import IMAGE, PSQL, postgres_image
 from tests.e2e.labs import raised
 from tests.e2e.raised import Document, Lab, eventually
@@ -211,9 +212,11 @@ def test_an_outdated_copy_is_neither_used_nor_overwritten(lab: Lab) -> None:
         new.run(f"kubectl annotate namespace {new.namespace} steersman.io/migration-completed-")
         steer(lab, old.migrate("--restart-source"))
         old.shell("echo later >/data/rows")
-        assert "have changed since they were copied" in steer(lab, old.migrate(), 1)
+        refusal = steer(lab, old.migrate(), 1)
+        assert "have changed since they were copied" in refusal
         assert (old.shell("cat /data/rows"), new.shell("cat /data/rows")) == ("later\n", "first\n")
-        new.run("kubectl delete deployment/files pvc/files")
+        new.run("kubectl delete deployment/files")
+        follow(lab, refusal, "migration.migrator: steer delete pvc {}")
         steer(lab, old.migrate())
         assert new.shell("cat /data/rows") == "later\n"
 

@@ -16,7 +16,7 @@ import pytest
 from tests.e2e import raised as labs
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually
-from tests.e2e.test_backup import repository_flags
+from tests.e2e.sampledata import repository_flags
 
 pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
 

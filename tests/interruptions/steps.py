@@ -129,7 +129,7 @@ class Injector:
             fields = ["end"] if frame is None else [field.name for field, _ in frame.ListFields()]
             name = " ".join([direction, *fields])
             seen = vars(stream).setdefault("seen_steps", set())
-            if name not in seen:
+            if name not in seen or name == "send volume_end":  # the second one commits an import
                 seen.add(name)
                 if self.step(name, "", Fault.KILL, Fault.FAIL):
                     stream.cancel()

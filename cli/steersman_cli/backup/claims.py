@@ -2,6 +2,9 @@
 
 A new claim names a PersistentVolume that is created only when the data is on the node, so no pod can start on an empty
 volume. The claim has the annotation `RESTORING` until it is bound, and a repeated restore continues with the same volume.
+
+Several nodes cannot swap their volumes in one step. So claims that are overwritten together have the annotation
+`SWAPPING` from before the first swap until after the last, and no pod starts on them meanwhile.
 """
 
 from __future__ import annotations
@@ -21,17 +24,27 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
 from steersman.v1.streams_pb2 import VolumeEnd
+from steersman_cli.backup import comparison
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import label, of_kind
-from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
+from steersman_cli.volumes import moving, placement, recovery, transfer, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common import localvolumes as local
 from steersman_common import trash
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import DATA_ID, RESTORING, State, belongs_to, data_id, is_provisioned, volume_state
+from steersman_common.volumedata import (
+    DATA_ID,
+    RESTORING,
+    SWAPPING,
+    State,
+    belongs_to,
+    data_id,
+    is_provisioned,
+    swapping_message,
+    volume_state,
+)
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
 RESTORED_TO: Final = (
@@ -43,12 +56,17 @@ class OtherDataError(DataExistsError):
     """The volume has data that does not descend from the saved data, as after a reinstallation."""
 
 
+class ChangedDataError(DataExistsError):
+    """The volume has the saved data with later changes."""
+
+
 @dataclass(slots=True)
 class VolumeRestorer:
     """Restores volumes of one backup. Its methods return the node, and raise ApiError, BackupError or VolumeError.
 
     Attributes:
         target: the node to restore on. "": the volume's own node, or another if that one has left the cluster.
+        keep_changes: whether the saved data counts as present if it has changed since.
     """
 
     client: AsyncClient
@@ -56,6 +74,8 @@ class VolumeRestorer:
     progress: Progress
     target: str = ""
     overwrite: bool = False
+    keep_changes: bool = False
+    _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
     def _destination(self, nodes: dict[str, Node], home: str) -> Node:
@@ -98,11 +118,8 @@ class VolumeRestorer:
             async with asyncio.timeout(TRASH_WAIT_S):
                 while await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name) is None:
                     await asyncio.sleep(recovery.POLL_S)
-            new_claim = f"replaced-{name.removeprefix('pvc-')[:8]}"
-            command = shell_command(
-                "steer volume restore {} --claim {}", name, new_claim, namespace=claim.get("namespace")
-            )
-            self.progress.begin(f"{subject} is in the trash. To get it in a second claim, run `{command}`")
+            advice = trash.restore_advice(name, claim.get("name", "replaced"), claim.get("namespace"))
+            self.progress.begin(f"{subject} is in the trash. {advice}")
             return
         self.progress.warn(f"{subject} was not found in the trash: look for {name} in `steer volume list`")
 
@@ -143,22 +160,60 @@ class VolumeRestorer:
             yield commit
 
     @asynccontextmanager
-    async def prepared(self, targets: Sequence[tuple[SavedVolume, Document]]) -> AsyncIterator[None]:
-        """Check these PersistentVolumes, unpack their new data, and start all swaps at once. The block restores each."""
+    async def prepared(self, targets: Sequence[tuple[SavedVolume, Document]], *, hold: bool) -> AsyncIterator[None]:
+        """Check these PersistentVolumes, and unpack their new data. The block calls `swap`, and then restores each.
+
+        With `hold`, no pod starts on their claims until the block calls `release`.
+        """
         places = [await self._check(saved, document) for saved, document in targets]
+        targets = [(saved, await self._moved(*place)) for (saved, _), place in zip(targets, places, strict=True)]
         async with AsyncExitStack() as stack:
-            commits = {}
-            for (saved, document), (volume, node) in zip(targets, places, strict=True):
+            self._commits = {}
+            for saved, document in targets:
+                volume, node = await self._check(saved, document)
                 staging = self._stage(saved, document, node, moves=volume.node not in ("", node.name))
-                commits[volume.name] = await stack.enter_async_context(staging)
-            for saved, document in targets:  # a pod may have started meanwhile
-                await self._check(saved, document)
-            self._swaps = {name: asyncio.ensure_future(commit()) for name, commit in commits.items()}
+                self._commits[volume.name] = await stack.enter_async_context(staging)
+            async with AsyncExitStack() as on_failure:
+                for saved, document in targets:
+                    # The hold of an earlier run must stay, because that run may have swapped some volumes.
+                    if hold and not await self._set_hold(document, self.backup.manifest.id):
+                        on_failure.push_async_callback(self.release, document)
+                    await self._check(saved, document)  # a pod may have started meanwhile
+                on_failure.pop_all()
             try:
                 yield
             finally:
                 await asyncio.gather(*self._swaps.values(), return_exceptions=True)
                 self._swaps = {}
+
+    def swap(self) -> None:
+        """Start the swaps of all prepared volumes."""
+        self._swaps = {name: asyncio.ensure_future(commit()) for name, commit in self._commits.items()}
+
+    async def release(self, volume: Document) -> None:
+        await self._set_hold(volume, None)
+
+    async def _set_hold(self, volume: Document, backup: str | None) -> bool:
+        """Set or remove SWAPPING on a volume's claim. Returns whether the claim had it."""
+        if (claim := await verification.claim_of(self.client, volume)) is None:
+            return False
+        metadata = claim["metadata"]
+        if (before := metadata.get("annotations", {}).get(SWAPPING)) != backup:
+            patch = {"metadata": {"uid": metadata["uid"], "annotations": {SWAPPING: backup}}}
+            await self.client.patch(CLAIMS, metadata["name"], patch, metadata["namespace"])
+        return bool(before)
+
+    async def _moved(self, volume: Volume, node: Node) -> Document:
+        """Move data to the node on which it will be overwritten, so that this node puts it into the trash."""
+        if self.target and volume.node and volume.status != MISSING:
+            try:
+                await moving.resume(self.client, [volume.name], "", "", self.progress)
+                if volume.node != node.name:
+                    await moving.move(self.client, volume, node, self.progress)
+            except (ApiError, VolumeError) as error:
+                self.progress.warn(f"the current data of {volume.claim} cannot be moved to {node.name}: {error}")
+        document: Document = await self.client.get(VOLUMES, volume.name)
+        return document
 
     async def _mark(self, volume: Document, node: str | None) -> None:
         await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
@@ -193,18 +248,36 @@ class VolumeRestorer:
         (volume,) = compare([document], node_documents, {})
         if self.overwrite and _has_data(volume) and volume.name not in self._swaps:
             await placement.check_unused(self.client, volume)
-        return volume, self._destination(nodes, volume.node)
+        node = self._destination(nodes, volume.node)
+        if local.MOVING_TO in document["metadata"]["annotations"] and node.name == volume.node:
+            raise BackupError(local.moving_message(PersistentVolume.from_dict(document)))
+        return volume, node
 
     async def into_volume(self, saved: SavedVolume, document: Document) -> str:
-        """Restore into an existing PersistentVolume. Raises DataExistsError, OtherDataError."""
+        """Restore into an existing PersistentVolume. Raises a plain DataExistsError if it has the saved data already."""
+        metadata = (await verification.claim_of(self.client, document) or {}).get("metadata", {})
+        if (backup := metadata.get("annotations", {}).get(SWAPPING)) and not self.overwrite:
+            raise BackupError(swapping_message(metadata["namespace"], metadata["name"], backup))
         try:
             node = await self._fill(saved, document)
         except DataExistsError:
             if data_id(document) != self.data_id(saved):
                 raise OtherDataError("it already has data, which does not come from the saved volume") from None
+            if not self.keep_changes:
+                await self._compare(saved, document)
             raise
         await self._record_id(saved, document)
         return node
+
+    async def _compare(self, saved: SavedVolume, document: Document) -> None:
+        volume, node = await self._check(saved, document)
+        self.progress.begin(f"comparing {label(volume.name, volume.claim)} with the backup")
+        try:
+            await comparison.check_same_files(self.client, volume.node or node.name, document, self.backup, saved.part)
+        except (ApiError, VolumeError) as error:
+            raise ChangedDataError(f"{error.message}. To keep the current files, add --keep-changes") from None
+        if volume.node not in ("", node.name):
+            raise ChangedDataError(f"it has the saved data, but on {volume.node}")
 
     async def _record_id(self, saved: SavedVolume, document: Document) -> None:
         if data_id(document) != self.data_id(saved):
@@ -232,18 +305,14 @@ class VolumeRestorer:
             await placement.rehome(self.client, volume, node, layout, self.progress)
         await self._mark(document, None)
         if volume.status != MISSING:
-            self.progress.warn(
-                f"the previous data of {name} stays on {volume.node} as an orphaned volume. "
-                f"`{shell_command('steer volume adopt {} --claim NAME', name)}` keeps it, and "
-                f"`{shell_command('steer volume delete {}', name)}` deletes it"
-            )
+            self.progress.warn(f"the previous data of {name} is orphaned on {volume.node}: see `steer volume list`")
         return node.name
 
     async def reservation(self, saved: SavedVolume) -> Document:
         """The merge patch that makes an unbound claim wait for a saved volume's data."""
         await self._node_for(saved)  # fail before a claim is created or changed
         return {
-            "metadata": {"annotations": {RESTORING: self.backup.manifest.id}},
+            "metadata": {"annotations": {RESTORING: self.backup.manifest.id, SWAPPING: None}},
             "spec": {"volumeName": f"pvc-{SystemEntropy().uid()}"},
         }
 
@@ -254,7 +323,6 @@ class VolumeRestorer:
         if not claim["spec"].get("volumeName"):
             claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
         volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
-        await replacement.resume(self.client, lambda volume: volume["metadata"]["name"] == volume_name)
         volume = await recovery.get_or_none(self.client, VOLUMES, volume_name)
         if volume is None:
             node = await self._create_volume(
@@ -267,8 +335,8 @@ class VolumeRestorer:
         else:
             try:
                 node = await self.into_volume(saved, volume)
-            except DataExistsError:
-                if awaited != self.backup.manifest.id:
+            except DataExistsError as error:
+                if awaited != self.backup.manifest.id or isinstance(error, ChangedDataError):
                     raise
                 node = volume["metadata"]["annotations"][local.SELECTED_NODE]
                 if DATA_ID not in volume["metadata"]["annotations"]:  # an earlier version began this restore

@@ -1,8 +1,8 @@
 """Restores the control plane's files, all images and volumes, one namespace, or one claim.
 
 Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
-restore can be repeated, and then continues where it failed. A claim that keeps other data than the saved data (see
-`volumedata`) is reported as failed. The volumes of a namespace are overwritten only once all their new data is unpacked.
+restore can be repeated, and then continues where it failed. A claim that ends without the saved files is reported as
+failed. The volumes of a namespace are overwritten together (`Restorer._together`).
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from __future__ import annotations
 import asyncio
 import difflib
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -24,7 +25,7 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
-from steersman_cli.backup.claims import OtherDataError, VolumeRestorer
+from steersman_cli.backup.claims import ChangedDataError, OtherDataError, VolumeRestorer
 from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
@@ -40,12 +41,15 @@ from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
-from steersman_common.trash import TRASHED
-from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned
+from steersman_common.trash import TRASHED, restore_advice
+from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned, swapping_message
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
 MAX_NAMES: Final = 20  # the most names that an error message lists
+
+Target = tuple[str, str, Document]  # a saved volume's name, its label, and the PersistentVolume that gets its data
+Step = Callable[[], Awaitable[bool]]  # restores one volume, and returns whether pods may start
 
 
 class Outcome(msgspec.Struct):
@@ -96,13 +100,10 @@ class Restorer:
         """Record a failure of the block, and continue."""
         try:
             yield
-        except OtherDataError as error:
+        except (OtherDataError, ChangedDataError) as error:
             self._outcome.failed.append(Omission(what, f"{error}. {OVERWRITE_ADVICE}"))
         except DataExistsError:
             self._outcome.unchanged.append(f"data of {what}")
-            self._progress.warn(
-                f"{what} keeps its current data, which may have changed since the backup. {OVERWRITE_ADVICE}"
-            )
         except (ApiError, BackupError, VolumeError, OSError) as error:
             self._outcome.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
 
@@ -132,46 +133,59 @@ class Restorer:
         for volume in compare(filter(is_provisioned, current.values()), (await self._client.list("nodes")).items, {}):
             by_namespace.setdefault(volume.claim.partition("/")[0], []).append(volume)
         for volumes in by_namespace.values():
-            async with AsyncExitStack() as stack:
-                if await self._prepare(stack, [(v.name, label(v.name, v.claim), v.document) for v in volumes]):
-                    for volume in volumes:
-                        await self._volume_of_cluster(volume)
+            targets = [(volume.name, label(volume.name, volume.claim), volume.document) for volume in volumes]
+            await self._together(targets, [partial(self._volume_of_cluster, volume) for volume in volumes])
         for claim in await self._client.list(recovery.CLAIMS, ""):
             if awaited_backup(claim) and claim["spec"].get("volumeName") not in current:
                 reason = "an earlier restore of it has not finished: repeat that restore, or delete the claim"
                 self._outcome.failed.append(Omission(claim_label(claim), reason))
         return self._outcome
 
-    async def _prepare(self, stack: AsyncExitStack, targets: Sequence[tuple[str, str, Document]]) -> bool:
-        """Prepare to overwrite volumes together, and return whether the restore may continue.
+    async def _together(self, targets: Sequence[Target], steps: Sequence[Step], first: Sequence[Step] = ()) -> bool:
+        """Run the steps that restore some volumes, and return whether pods may start.
 
-        A target is a saved volume's name, its label, and the PersistentVolume that gets its data.
+        An overwrite checks all targets, prepares all, holds their claims, swaps all, and only then releases the claims.
+        The steps in `first` fill new claims. Their failure leaves the existing data as it is.
         """
-        if not self._volumes.overwrite:
-            return True
-        try:
-            pairs = [
-                (source[1], target)
-                for name, what, target in targets
-                if (source := await self._sources.of_volume(name, what))
-            ]
-            await stack.enter_async_context(self._volumes.prepared(pairs))
-        except (ApiError, BackupError, VolumeError, OSError) as error:
-            reason = f"{error.message if isinstance(error, ApiError) else error}. No data was replaced"
-            reason += ". To restore these claims one by one, use --claim" if len(targets) > 1 else ""
-            self._outcome.failed.append(Omission(", ".join(what for _, what, _ in targets), reason))
-            return False
-        return True
+        volumes, subject = self._volumes, ", ".join(what for _, what, _ in targets)
+        if not volumes.overwrite or not targets:
+            return all([await step() for step in (*first, *steps)])
+        async with AsyncExitStack() as stack:
+            try:
+                pairs = [
+                    (source[1], target)
+                    for name, what, target in targets
+                    if (source := await self._sources.of_volume(name, what))
+                ]
+                hold = len(pairs) + len(first) > 1
+                await stack.enter_async_context(volumes.prepared(pairs, hold=hold))
+            except (ApiError, BackupError, VolumeError, OSError) as error:
+                reason = f"{error.message if isinstance(error, ApiError) else error}. No data was replaced"
+                reason += ". To restore these claims one by one, use --claim" if len(targets) > 1 else ""
+                self._outcome.failed.append(Omission(subject, reason))
+                return False
+            if all([await step() for step in first]):
+                volumes.swap()
+                if all([await step() for step in steps]):
+                    for _, volume in pairs:
+                        await volumes.release(volume)
+                    return True
+        for claim in (volume["spec"].get("claimRef") for _, volume in pairs if hold):
+            if claim:
+                reason = swapping_message(claim["namespace"], claim["name"], self._backup.manifest.id)
+                self._progress.warn(f"pods cannot start: {reason}")
+        return False
 
-    async def _volume_of_cluster(self, volume: Volume) -> None:
+    async def _volume_of_cluster(self, volume: Volume) -> bool:
         subject, manifest = label(volume.name, volume.claim), self._backup.manifest
+        source, failures = None, len(self._outcome.failed)
         with self._attempt(subject):
             if source := await self._sources.of_volume(volume.name, subject):
                 volumes, saved = source
-                node = await volumes.into_volume(saved, volume.document)
+                node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
-                claim = await recovery.get_or_none(self._client, recovery.CLAIMS, name, namespace) if name else None
-                if claim and belongs_to(volume.document, claim) and "deletionTimestamp" not in claim["metadata"]:
+                claim = await verification.claim_of(self._client, volume.document)
+                if claim and "deletionTimestamp" not in claim["metadata"]:
                     await verification.verify(self._client, namespace, name, volumes.data_id(saved))
                 self._outcome.restored.append(f"data of {subject} on {node}")
             elif volume.status == MISSING:
@@ -179,6 +193,7 @@ class Restorer:
                 if all(entry.what != subject for entry in manifest.skipped):
                     raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
                 self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
+        return source is None or len(self._outcome.failed) == failures
 
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
@@ -208,15 +223,32 @@ class Restorer:
         subject, (volumes, saved) = f"claim {into_namespace}/{into_name}", source
         await self._create_claim(document, volumes, saved)
         await self._writer.finish(document, _by_uid(objects.restorable(self._objects, namespace)))
-        try:
-            node = await volumes.into_claim(saved, into_namespace, into_name)
-        except DataExistsError as error:
-            raise BackupError(
-                f"{subject} was not restored: {error}. Restore into a new claim with --into NAME, or stop its pods and "
-                "replace the data with --overwrite"
-            ) from None
-        self._outcome.restored.append(f"data of {subject} on {node}")
+        existing = await self._bound_volume(into_namespace, into_name)
+
+        async def fill() -> bool:
+            try:
+                node = await volumes.into_claim(saved, into_namespace, into_name)
+            except (OtherDataError, ChangedDataError) as error:
+                raise BackupError(
+                    f"{subject} was not restored: {error}. Restore into a new claim with --into NAME, or stop its pods "
+                    "and replace the data with --overwrite"
+                ) from None
+            except DataExistsError:
+                self._outcome.unchanged.append(f"data of {subject}")
+            else:
+                self._outcome.restored.append(f"data of {subject} on {node}")
+            return True
+
+        await self._together([(saved.name, subject, existing)] if existing else [], [fill])
         return self._outcome
+
+    async def _bound_volume(self, namespace: str, name: str) -> Document | None:
+        """Return a claim's PersistentVolume, which an interrupted command may have been recreating."""
+        await replacement.resume(self._client, lambda volume: recovery.is_named(volume, [name], namespace))
+        claim, volume = await verification.claim_and_volume(self._client, namespace, name)
+        if claim and "deletionTimestamp" in claim["metadata"]:
+            raise BackupError(f"the {claim_label(claim)} is being deleted: wait until it is gone, or use --into")
+        return volume if claim and volume and belongs_to(volume, claim) else None
 
     async def _warn_of_newer_data(self, namespace: str, claim: str = "") -> None:
         """Name the trashed volumes of a namespace, or of one claim, that were deleted after the backup."""
@@ -225,26 +257,14 @@ class Restorer:
                 name, details = claim or volume.claim.rpartition("/")[2], volume.to_dict()
                 is_newer = details["deleted"] >= self._backup.manifest.time
                 if is_newer and (volume.claim, volume.status) == (f"{namespace}/{name}", TRASHED):
-                    command = shell_command(
-                        "steer volume restore {} --claim {}-{}",
-                        volume.name,
-                        name,
-                        volume.name[-6:],
-                        namespace=namespace,
-                    )
                     self._progress.warn(
                         f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
-                        f"{details['deleted']}, expires at {details['expires']}). To get it in a second claim, run "
-                        f"`{command}`"
+                        f"{details['deleted']}, expires at {details['expires']}). {restore_advice(volume.name, name, namespace)}"
                     )
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
-        if (current := await self._writer.current(claim)) is None:
+        if await self._writer.current(claim) is None:
             await self._writer.create(merge_patch(claim, await volumes.reservation(saved)))
-        elif current["metadata"].get("deletionTimestamp"):
-            raise BackupError(
-                f"the claim {claim['metadata']['name']} is being deleted: wait until it is gone, or use --into"
-            )
 
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
@@ -325,22 +345,18 @@ class Restorer:
             self._progress.warn(
                 f"the backup also has the data of the deleted claim {saved.claim}. To get it, run `{command}`"
             )
-        originals, targets = self._sources.claims(namespace), []
-        pairs = [(claim, originals[claim["metadata"]["name"]]) for claim in claims]
-        for claim, original in pairs if self._volumes.overwrite else ():
-            current, volume = await verification.claim_and_volume(self._client, *claim_key(claim).split("/"))
-            if current and "deletionTimestamp" in current["metadata"]:
-                raise BackupError(f"the {claim_label(claim)} is being deleted: wait until it is gone, or use --into")
-            if current and volume and belongs_to(volume, current):
+        originals, targets, existing, new = self._sources.claims(namespace), [], list[Step](), list[Step]()
+        for claim in claims:
+            original = originals[claim["metadata"]["name"]]
+            if volume := await self._bound_volume(*claim_key(claim).split("/")):
                 targets.append((original["spec"].get("volumeName", ""), claim_label(original), volume))
-        # Claims without a volume come first, so that their failure leaves the existing data as it is.
-        existing = {what for _, what, _ in targets}
-        if not all([await self._claim_of_namespace(*pair) for pair in pairs if claim_label(pair[1]) not in existing]):
-            return False
-        async with AsyncExitStack() as stack:
-            return await self._prepare(stack, targets) and all(
-                [await self._claim_of_namespace(*pair) for pair in pairs if claim_label(pair[1]) in existing]
-            )
+            elif self._volumes.overwrite and await self._writer.current(claim) is None:
+                try:
+                    await self._sources.of_claim(original)
+                except UnsavedError:  # report it before any claim is held
+                    return await self._claim_of_namespace(claim, original)
+            (existing if volume else new).append(partial(self._claim_of_namespace, claim, original))
+        return await self._together(targets, existing, first=new)
 
     async def _claim_of_namespace(self, claim: Document, original: Document) -> bool:
         """Restore a claim and its data. Returns whether pods may start."""
@@ -353,10 +369,11 @@ class Restorer:
                     raise BackupError(f"{error}. To continue without the data, create the claim yourself") from None
                 self._outcome.failed.append(Omission(subject, str(error)))
                 return True
-            except OtherDataError as error:
+            except (OtherDataError, ChangedDataError) as error:
                 self._outcome.failed.append(Omission(subject, f"{error}. {OVERWRITE_ADVICE}"))
                 pods = await self._client.list(Pod, claim["metadata"]["namespace"])
-                return any(claim["metadata"]["name"] in claim_names(pod) for pod in pods)  # they have started anyway
+                has_started = any(claim["metadata"]["name"] in claim_names(pod) for pod in pods)
+                return has_started or isinstance(error, ChangedDataError)
         return len(self._outcome.failed) == failures
 
     async def _fill_claim(self, claim: Document, original: Document) -> None:

@@ -11,7 +11,7 @@ from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
 from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare
 from steersman_common.references import claim_names
-from steersman_common.volumedata import State, awaited_backup, is_provisioned, volume_state
+from steersman_common.volumedata import SWAPPING, State, awaited_backup, is_provisioned, volume_state
 
 OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
 NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
@@ -65,6 +65,7 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
     claims = [c for c in of_kind(objects, "PersistentVolumeClaim") if namespace in ("", c["metadata"]["namespace"])]
     opted_out = {claim_key(claim) for claim in claims if is_opted_out(claim)}
     wanted = {claim["spec"].get("volumeName") for claim in claims if not is_opted_out(claim)}
+    swapping = {c["spec"].get("volumeName") for c in claims if SWAPPING in c["metadata"].get("annotations", {})}
     selection = Selection()
     for name, omission in _foreign_volumes(documents):
         if name in wanted:
@@ -83,6 +84,8 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             selection.skipped.append(Omission(subject, f'it has the annotation {OPT_OUT}: "false"'))
         elif volume.status == MISSING:
             selection.failed.append(Omission(subject, "its data is missing; see `steer volume list`"))
+        elif volume.name in swapping:
+            selection.failed.append(Omission(subject, "its restore has not finished. Repeat the restore"))
         elif not at_risk([volume]):
             continue  # it is being deleted
         elif node not in ready:

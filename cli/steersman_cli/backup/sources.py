@@ -16,7 +16,7 @@ from steersman_cli.backup.catalog import SavedVolume
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
-from steersman_common.shell import shell_command, shell_join
+from steersman_common.shell import shell_command
 from steersman_common.volumedata import awaited_backup, is_provisioned
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
@@ -53,8 +53,8 @@ class Sources:
         if older is None or (saved := older.manifest.volume(volume)) is None:
             raise UnsavedError(f"{problem}, and no older backup has its data")
         if not self._backup.is_default or self._volumes.overwrite:
-            scope = ["--claim", saved.claim] if saved.claim else ["--all"]
-            command = shell_join(["steer", "backup", "restore", older.manifest.id, *scope])
+            scope = f"claim={saved.claim}" if saved.claim else "all"
+            command = shell_command("steer backup restore {} --{}", older.manifest.id, scope)
             raise UnsavedError(f"{problem}. An older backup has it: {command}")
         self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
         return replace(self._volumes, backup=older), saved

@@ -47,7 +47,9 @@ class Remover:
         """Delete an object if it exists. With `wait`, return when it and its pods are gone."""
         try:
             propagation: Any = "Foreground" if wait else "Background"
-            await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
+            result = await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
+            for warning in result.warnings:
+                self._say(f"Warning: {warning}")
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
@@ -170,9 +172,7 @@ class Remover:
                 self._say(f"Warning: the claim {name} was kept, because {reason}. `{command}` deletes it")
             else:
                 await self.delete(VOLUMES, name, wait=True)
-                has_data = claim["spec"].get("volumeName") and _binds.DISPOSABLE not in annotations
-                hint = "; `steer volume list` shows whether its data is in the trash" if has_data else ""
-                self._say(f"persistentvolumeclaim/{name} removed{hint}")
+                self._say(f"persistentvolumeclaim/{name} removed")
                 deleted = True
         return deleted
 
@@ -207,7 +207,7 @@ class Remover:
         if binds:
             self._say(
                 f"the data of bind mounts was kept; "
-                f"`{shell_command('steer -n {} delete pvc {}', self._namespace, list(binds))}` deletes it"
+                f"`{shell_command('steer delete pvc {}', binds, namespace=self._namespace)}` deletes it"
             )
         if claims or (await self._client.list(Pod, self._namespace, limit=1)).items:
             return

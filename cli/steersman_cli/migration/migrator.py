@@ -214,8 +214,6 @@ class Migrator:
             await self._check_no_writer(claim)
             if (await pod.measure()).fingerprint != contents.fingerprint:
                 raise MigrationError("its files changed during the copy. Stop the program that writes to them")
-            if await recovery.get_or_none(self._client, VOLUMES, name(volume)):
-                raise MigrationError("another migration has copied it meanwhile")
 
         progress.begin(f"copying {title(claim)} to {node.name}: {format_size(contents.size)}", contents.size)
         async with aclosing(consistent_archive()) as chunks:

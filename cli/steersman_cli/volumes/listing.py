@@ -135,7 +135,9 @@ async def list_trash(client: AsyncClient, namespace: str = "") -> list[Volume]:
             str(trashed.volume.spec.capacity["storage"]),
             trashed=trashed,
         )
-        for trashed in sorted(trash, key=lambda trashed: trashed.metadata.creation_timestamp)
+        for trashed in sorted(
+            trash, key=lambda trashed: (trashed.metadata.creation_timestamp, trashed.metadata.revision)
+        )
     ]
 
 

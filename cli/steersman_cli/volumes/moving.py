@@ -59,9 +59,8 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
                 raise
             layout = ""  # the volume was never used
         except transfer.DataExistsError as error:
-            raise VolumeError(
-                f"{error}. Delete that copy first: {shell_command('steer volume delete {} --node {}', volume.name, target.name)}"
-            ) from None
+            command = shell_command("steer volume delete {} --node {}", volume.name, target.name)
+            raise VolumeError(f"{error}. Delete that copy first: `{command}`") from None
         await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
     await _delete_original(client, volume, origin, progress)
 
@@ -130,8 +129,7 @@ async def _delete_original(client: AsyncClient, volume: Volume, origin: str, pro
     """Delete the old copy, once the claim has the new one."""
     node, _, uid = origin.partition("/")
     moved, (namespace, _, name) = await client.get(VOLUMES, volume.name), volume.claim.partition("/")
-    claim = await recovery.get_or_none(client, recovery.CLAIMS, name, namespace) if name else None
-    if claim and volumedata.belongs_to(moved, claim):
+    if await verification.claim_of(client, moved):
         await verification.verify(client, namespace, name, volumedata.data_id(moved))
     try:
         await _delete_copy(client, volume, node, uid, progress)

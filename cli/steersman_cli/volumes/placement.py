@@ -18,9 +18,9 @@ from steersman_cli.volumes.listing import MISSING, Volume
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
-from steersman_common.references import claim_names
 from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.shell import shell_command
+from steersman_common.volumedata import claim_users
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 
@@ -50,11 +50,11 @@ async def _pods_using(client: AsyncClient, volume: Volume) -> list[Pod]:
     """Return the scheduled, unfinished pods that use the volume's claim."""
     namespace, _, claim = volume.claim.partition("/")
     pods = (await client.list(Pod, namespace)).items if claim else ()
-    return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]
+    return claim_users(pods, claim)
 
 
 async def check_unused(client: AsyncClient, volume: Volume) -> None:
-    """Raises VolumeError if a pod uses the volume."""
+    """Raises VolumeError if a pod uses the volume. The servers refuse that too, but give no advice."""
     if pods := await _pods_using(client, volume):
         advice = await _how_to_stop(client, pods[0], volume.claim.partition("/")[2])
         raise VolumeError(f"the pod {pods[0].key} uses the claim {volume.claim}. {advice}")
@@ -94,9 +94,11 @@ async def mounts_blocked(client: AsyncClient, volume: Volume, target: str) -> As
         await client.patch(VOLUMES, volume.name, {"metadata": metadata})
 
     try:
-        await annotate(target)
-        if volume.status != MISSING:
-            await check_unused(client, volume)
+        try:
+            await annotate(target)
+        finally:  # explains a refusal, and finds a pod that was scheduled at the same moment
+            if volume.status != MISSING:
+                await check_unused(client, volume)
         yield
     except BaseException:
         with suppress(ApiError):

@@ -80,10 +80,6 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
             "Name a new claim with --claim, or delete that claim first, which deletes its data"
         )
-    if await get_or_none(client, "namespaces", namespace) is None:
-        raise VolumeError(
-            f"the namespace {namespace} does not exist: run `{shell_command('steer create namespace {}', namespace)}`, or use -n"
-        )
     sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
     if not any(sizes):
         raise VolumeError(f"the size of {volume.name} is not recorded: specify it with --size")
@@ -118,13 +114,6 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
 def _waits_for(claim: Document, volume: Volume) -> bool:
     """Whether a claim names this unclaimed volume, as it does after an undo or the loss of the PersistentVolume."""
     return claim["spec"]["volumeName"] == volume.name and claim["status"]["phase"] != "Bound"
-
-
-def deletion_notice(claim: Document) -> str:
-    """Tell the user where to find the data of a claim that a command deletes on its way."""
-    name, namespace, volume = claim["metadata"]["name"], claim["metadata"]["namespace"], claim["spec"]["volumeName"]
-    command = shell_command("steer volume restore {} --claim {}-old", volume, name, namespace=namespace)
-    return f"this deletes the claim {name} with its data. While the data is in the trash, `{command}` brings it back"
 
 
 async def delete(client: AsyncClient, volume: Volume) -> None:

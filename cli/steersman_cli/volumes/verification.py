@@ -15,6 +15,13 @@ async def claim_and_volume(client: AsyncClient, namespace: str, name: str) -> tu
     return claim, await get_or_none(client, VOLUMES, volume_name) if volume_name else None
 
 
+async def claim_of(client: AsyncClient, volume: Document) -> Document | None:
+    """Read the claim that a PersistentVolume is bound to. Raises ApiError."""
+    reference = volume["spec"].get("claimRef")
+    claim = await get_or_none(client, CLAIMS, reference["name"], reference["namespace"]) if reference else None
+    return claim if claim and volumedata.belongs_to(volume, claim) else None
+
+
 async def verify(client: AsyncClient, namespace: str, name: str, data_id: str) -> None:
     """Wait until a claim is bound to the data with this ID. Raises ApiError, VolumeError."""
 

@@ -22,9 +22,9 @@ from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step
 from steersman_common import trash
-from steersman_common.durations import human_duration
 from steersman_common.localvolumes import PROVISIONED_BY
 from steersman_common.shell import shell_command
+from steersman_common.volumedata import SWAPPING
 
 MayPatch = Callable[[Timeline], bool]
 
@@ -38,11 +38,7 @@ def fate_of_data(view: View, claim: Document) -> str:
     volume = view.get(PersistentVolume, "", claim["spec"].get("volumeName", ""))
     if volume is None:
         return "any data that it has by then may be erased"
-    if volume.spec.persistent_volume_reclaim_policy == "Retain":
-        return f"its data stays in the released volume {volume.name}"
-    if period := _trash_period(view, volume):
-        return f"its data goes to the trash for up to {human_duration(period)}"
-    return "its data is erased"
+    return trash.fate_of(volume, _trash_period(view, volume))
 
 
 def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: MayPatch) -> list[Inverse]:
@@ -51,6 +47,10 @@ def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: Ma
     for entry in plan:
         timeline = timeline_of(view, entry.key) if entry.key.startswith(_CLAIMS) else None
         if timeline is None or entry.step.action == "delete":
+            continue
+        if entry.step.action == "change" and any(SWAPPING in path for path in entry.step.fields):
+            error = "a restore cannot be undone. Look for the data that it replaced in `steer volume list`"
+            entries[entry.key] = Inverse(entry.key, Step(object=entry.step.object, action="none", error=error))
             continue
         if entry.step.action == "create" and timeline.now and is_terminating(timeline.now):
             fate = fate_of_data(view, timeline.now)

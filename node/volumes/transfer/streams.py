@@ -161,10 +161,12 @@ class VolumeStreams:
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
     def _check_owner(self, volume: PersistentVolume) -> None:
-        """Raise ConfigError if another volume has this volume's path here, because it adopted an old copy."""
+        """Raise ConfigError if another volume has this volume's path here."""
         path, assigned = provisioned.path_of(volume), dict(self._assignments.volumes)
         if others := provisioned.others_at_path(volume, assigned.values()):
             raise ConfigError(f"{path} has the data of the volume {others[0].name}: choose another node")
+        if volume.name in assigned and not volume.uid:
+            raise ConfigError(f"another command has created the volume {volume.name} meanwhile: repeat the command")
         if volume.name not in assigned and str(path) in self._trash.paths():
             raise ConfigError(f"{path} has the data of a volume in the trash: choose another node")
 

@@ -16,6 +16,7 @@ from steersman import ApiError, streams
 from steersman_cli.volumes.listing import Volume, list_volumes
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
+from steersman_common.volumedata import SWAPPING
 from tests.e2e.raised import Document, Lab, eventually, pod
 
 # A claim's contents are the label of the last write, or one of these.
@@ -48,6 +49,10 @@ class Observation(NamedTuple):
     def stored(self) -> set[str]:
         return {copy.contents for copy in self.copies} - NO_DATA
 
+    @property
+    def orphaned(self) -> set[str]:
+        return {copy.contents for copy in self.copies if copy.volume.status == "Orphaned"} - NO_DATA
+
 
 class Cluster:
     """A lab whose nodes keep their volumes on small disks."""
@@ -66,11 +71,11 @@ class Cluster:
         self._roots = {node: Path(f"/proc/{lab.pid(node, 'node')}/root") for node in lab.nodes}
 
     @contextmanager
-    def nearly_full(self) -> Iterator[None]:
+    def nearly_full(self, spare_bytes: int = FILE_BYTES) -> Iterator[None]:
         """Leave just enough space for the trash to stay."""
         fillers = [root / local.DEFAULT_PARENT[1:] / "filler" for root in self._roots.values()]
         for filler in fillers:
-            size = shutil.disk_usage(filler.parent).free - TRASH_LIMIT_BYTES - FILE_BYTES
+            size = shutil.disk_usage(filler.parent).free - TRASH_LIMIT_BYTES - spare_bytes
             with filler.open("wb") as file:
                 os.posix_fallocate(file.fileno(), 0, max(1, size))
         try:
@@ -78,6 +83,11 @@ class Cluster:
         finally:
             for filler in fillers:
                 filler.unlink()
+
+    def held(self) -> set[str]:
+        """The claims on which no pod starts until an interrupted restore is repeated."""
+        claims = self.client.list(CLAIMS)
+        return {key_of(claim) for claim in claims if SWAPPING in claim["metadata"].get("annotations", {})}
 
     def observe(self) -> Observation:
         """Wait until no volume is on its way into or out of the trash, and read all of them."""
@@ -156,7 +166,7 @@ class Cluster:
         """Remove what a history has left."""
         names = [namespace["metadata"]["name"] for namespace in self.client.list("namespaces")]
         if names := [name for name in names if name.startswith("test-")]:
-            self.lab.steer("delete", "namespace", *names)
+            self.lab.steer("delete", "namespace", "--ignore-not-found", *names)
         for volume, _ in self.observe().copies:
             if volume.trashed:
                 self.client.delete("trashedvolumes", volume.name)

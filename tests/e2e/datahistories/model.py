@@ -4,6 +4,7 @@
 2. After exit code 0, each claim in the command's scope has the requested bytes. After a failure or a kill, it has its
    old bytes or the requested bytes, or it keeps pods waiting.
 3. No other claim changes, and a new claim is empty. So nobody gets another claim's data.
+4. No pod can start on a mix of overwritten and old claims (`History.restore`).
 
 A violation is recorded, and the model continues from the observed state, so one run can find several faults.
 """
@@ -54,10 +55,10 @@ class Model:
             self._report.faults.append(f"step {self._report.steps}, {self._last_step}: {fault}")
             print(f"FAULT: {self._report.faults[-1]}", flush=True)
 
-    def execute(self, words: Sequence[str], kill: int = 0) -> Result:
-        """Run `steer`, and kill it before its write number `kill`. The caller must then call `judge`."""
+    def execute(self, words: Sequence[str], kill: int | str = 0) -> Result:
+        """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`."""
         self.log(f"steer {shlex.join(words)}")
-        result = run(words, self._environment, target=f"kill #{kill}")
+        result = run(words, self._environment, target=f"kill #{kill}" if isinstance(kill, int) else f"kill at {kill}")
         outcome = "killed" if result.status < 0 else "failed" if result.status else "succeeded"
         self._report.outcomes[" ".join([word for word in words if word.isalpha()][:2])][outcome] += 1
         place = f": {result.points[-1].id}" if result.status < 0 else ""

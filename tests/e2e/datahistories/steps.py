@@ -8,6 +8,7 @@ preconditions: an action first runs the steps that it needs, or does nothing and
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -37,7 +38,8 @@ ACTIONS: list[str] = []
 
 def action(method: Callable[[History], None]) -> Callable[[History], None]:
     """Register an action. If each were a rule, Hypothesis would disable many of them in each of our few histories."""
-    ACTIONS.append(method.__name__)
+    if re.search(os.environ.get("STEERSMAN_DATA_ACTIONS", ""), method.__name__):
+        ACTIONS.append(method.__name__)
     return method
 
 
@@ -116,6 +118,8 @@ class History(RuleBasedStateMachine):
         expected = self.model.contents(key)
         volumes = [copy.volume for copy in self.model.seen.copies if copy.volume.claim == key]
         if expected in (GONE, WAITING) or any(local.MOVING_TO in str(v.document) for v in volumes if not v.trashed):
+            return
+        if key in self.cluster.held():
             return
         self.report.steps += 1
         label = f"rows-{self.report.steps:05}"
@@ -299,6 +303,7 @@ class History(RuleBasedStateMachine):
         complete = [summary.id for summary in self.read_catalog() if summary.status == catalog.COMPLETE]
         self.model.require(complete or result.status, "no complete backup is listed")
         is_healthy = WAITING not in (*self.model.seen.claims.values(), *(c.contents for c in self.model.seen.copies))
+        is_healthy &= not self.cluster.held()
         self.model.require(result.status <= 0 or not is_healthy, "the backup failed, although no data is missing")
         for backup in complete:
             lacking = self.model.with_data().keys() - self.backups[backup].keys()
@@ -319,30 +324,43 @@ class History(RuleBasedStateMachine):
         """A backup and its claims in the main namespace. Users restore after something has happened."""
         while not self.backups:
             self.back_up()
+        for name in CLASSES if self.chance(0.4) else ():
+            self.fill(f"{self.namespace}/{name}")
         for step in self.random.choice([[], [self.write], [self.delete], [self.delete, self.reinstall]]):
             step()
         backup = self.random.choice([*self.backups][-2:])
         return backup, {key: data for key, data in self.backups[backup].items() if key.startswith(self.namespace)}
 
     def restore(self, command: str, wants: dict[str, str], may: Mapping[str, Collection[str]]) -> None:
-        before, overwrite = self.model.with_data(), self.chance(0.5)
+        overwrite = self.chance(0.5)
         if is_stopped := self.chance(0.7):
             self.cluster.stop(*wants)
-        is_free = all(self.model.contents(key) == GONE for key in wants)
+        before, is_free = self.model.with_data(), all(self.model.contents(key) == GONE for key in wants)
+        words = ["backup", "restore", *command.split(), *["--overwrite"] * overwrite]
+        orphans = self.model.seen.orphaned
         self.report.steps += 1
-        result = self.model.execute(
-            ["backup", "restore", *command.split(), *["--overwrite"] * overwrite], self.kill_point(14)
-        )
-        # Without --overwrite, claims keep their data, but the command must say how to get the backup's.
-        is_explained = not overwrite and (result.status or "--overwrite" in result.output)
-        kept = {key: before[key] for key in wants if key in before and is_explained}
-        self.model.judge(result.status, wants | kept, may)
+        last_swap = f"send volume_end #{2 * len(wants)}" if overwrite and len(wants) > 1 and self.chance(0.4) else ""
+        result = self.model.execute(words, last_swap or self.kill_point(24 if overwrite else 14))
+        self.model.judge(result.status, wants, may)
+        changing = {key for key in wants if before.get(key) != wants[key]} - self.cluster.held()
+        old = {key for key in changing if self.model.contents(key) == before.get(key)}
+        new = {key for key in changing if self.model.contents(key) == wants[key]}
+        self.model.require(not (overwrite and old and new), f"pods can start on the old {old} and the restored {new}")
+        self.model.require(overwrite or before.items() <= self.model.seen.claims.items(), "data was replaced")
+        if not result.status:
+            self.model.require(not self.cluster.held() & wants.keys(), "pods cannot start")
+            is_trashed = self.model.seen.orphaned <= orphans or "Delete that copy first" in result.output
+            self.model.require(is_trashed, "the replaced data is not in the trash")
+            if self.chance(0.3):
+                self.model.require(not self.steer(f"backup restore {command}", wants, may).status, "a repeat fails")
         if result.status > 0:
             replaced = [key for key in before if self.model.contents(key) != before[key]]
             self.model.require(is_stopped or not replaced, f"the failed restore replaced {replaced}")
             self.model.require("--claim" not in command or not is_free, "the saved data cannot be restored")
         elif result.status < 0 and self.chance(0.5):
             self.prune()
+        elif result.status < 0:
+            self.steer(shlex.join(words), wants, may)
 
     @action
     def restore_claim(self) -> None:
@@ -379,7 +397,7 @@ class History(RuleBasedStateMachine):
         result = self.steer(
             f"package {command} -n {self.namespace}",
             {key: contents},
-            {other: [GONE] for other in others} | {key: [*older, *[EMPTY] * (contents == WAITING)]},
+            {other: [GONE] for other in others} | {key: older},
             writes=8,
         )
         self.model.require("labels.revision" not in result.output, "Helm no longer owns the fields of its claim")
@@ -402,12 +420,14 @@ class History(RuleBasedStateMachine):
             self.upgrade_chart()
         if len(self.revisions) > 1:
             key = self.focus = self.revisions[-2]
+            if self.chance(0.3):
+                self.erase()
             trashed = [c.contents for c in self.model.seen.copies if c.volume.trashed and c.volume.claim == key]
             if key in self.model.seen.claims:
                 self.deploy("rollback notes", key, self.model.contents(key))
             else:  # if the claim was deleted several times, the model does not know which data is the revision's
-                latest = self.model.previous.get(key)
-                self.deploy("rollback notes", key, latest if latest in trashed else EMPTY, trashed)
+                latest = self.model.previous.get(key, EMPTY)
+                self.deploy("rollback notes", key, latest, trashed)
 
     # --- Compose ---
 
@@ -431,8 +451,10 @@ class History(RuleBasedStateMachine):
         model = self.model
         expected = model.seen.claims.get(self.projects.get(project, ""), EMPTY)
         candidates = [contents for key, contents in model.seen.claims.items() if key.endswith(("data", "pages"))]
-        if WAITING in (expected, *candidates) or any(
-            local.MOVING_TO in str(copy.volume.document) for copy in model.seen.copies
+        if (
+            WAITING in (expected, *candidates)
+            or self.cluster.held()
+            or any(local.MOVING_TO in str(copy.volume.document) for copy in model.seen.copies)
         ):
             return  # `up` would wait for its timeout
         unlabelled = self.client.list(CLAIMS, self.namespace, labels=f"!{PROJECT}")

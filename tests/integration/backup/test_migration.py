@@ -13,6 +13,7 @@ import pytest
 
 from steersman_cli.migration.reader import Reader
 from steersman_cli.migration.source import MigrationError, Source
+from tests.e2e.advice import advised
 from tests.integration.api.conftest import ControlPlane
 from tests.integration.backup.test_namespaces import APPLICATION, DATABASE, DEFINITION, SETTINGS, Cluster
 from tests.interruptions import run
@@ -63,6 +64,17 @@ def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(cl
     assert new.client.get("configmaps", "settings", "shop") == settings
     new.steer(f"{command} --restart-source")
     assert replicas(old) == 2
+
+
+def test_the_advice_starts_a_stopped_workload(clusters: list[Cluster]) -> None:
+    old, new = clusters
+    old.steer("create deployment files --image=nginx:1 -n shop")
+    container = {"name": "c", "image": "nginx:1", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    spec = {"containers": [container], "volumes": [{"name": "v", "hostPath": {"path": "/srv/files"}}]}
+    old.client.patch("deployments", "files", {"spec": {"template": {"spec": spec}}}, "shop", format="merge")
+    output = new.steer(f"migrate --from {old.env['KUBECONFIG']} shop --yes --partial", status=1).output
+    run(advised(output, "migration.workloads: steer patch {} -n {} --type merge -p {}"), new.env)
+    assert new.client.get("deployments", "files", "shop")["spec"]["replicas"] == 1
 
 
 @pytest.mark.parametrize(

@@ -254,6 +254,7 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
 @click.option(
     "--overwrite", is_flag=True, help="Replace the volumes' data, which goes to the trash. Their pods must be stopped."
 )
+@click.option("--keep-changes", is_flag=True, help="Accept volumes whose files have changed since the backup.")
 @repository_options
 @click.pass_obj
 @on_interrupt(
@@ -269,6 +270,7 @@ def restore(
     into: str,
     target: str,
     overwrite: bool,
+    keep_changes: bool,
     output: str,
     **repository: Any,
 ) -> None:
@@ -283,7 +285,7 @@ def restore(
     A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
     are suspended.
 
-    Exit code 1: something could not be restored.
+    Exit code 1: something could not be restored, or a claim has other files than the backup.
 
     \b
     Examples:
@@ -299,6 +301,8 @@ def restore(
         raise click.UsageError("--into needs --claim or --namespace")
     if into:
         _check_new_name(into, of_claim=bool(claim))
+    if overwrite and keep_changes:
+        raise click.UsageError("--overwrite and --keep-changes cannot be used together")
     if control_plane and (target or overwrite):
         raise click.UsageError("--to and --overwrite do not apply to --control-plane")
     with open_repository(**repository) as (restic, progress):
@@ -310,7 +314,9 @@ def restore(
 
         async def into_cluster(client: AsyncClient) -> restoring.Outcome:
             with ClusterRegistry.of(session.registry_config()) as registry:
-                restorer = restoring.Restorer(VolumeRestorer(client, opened, progress, target, overwrite), registry)
+                restorer = restoring.Restorer(
+                    VolumeRestorer(client, opened, progress, target, overwrite, keep_changes), registry
+                )
                 if claim:
                     namespace, _, name = claim.rpartition("/")
                     return await restorer.claim(namespace or session.namespace, name, into)

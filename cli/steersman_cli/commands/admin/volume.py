@@ -73,9 +73,10 @@ def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> V
 
 
 def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
-    if recovery.matching(listing.trash, name, namespace) and not recovery.matching(listing.volumes, name, namespace):
+    trashed = recovery.matching(listing.trash, name, namespace)
+    if trashed and not recovery.matching(listing.volumes, name, namespace):
         raise click.ClickException(
-            f"{name} is in the trash: bring it back with `{shell_command('steer volume restore {}', name)}`"
+            f"{name} is in the trash: bring it back with `{shell_command('steer volume restore {}', trashed[-1].name)}`"
         )
     return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
 
@@ -146,10 +147,8 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
         raise click.ClickException(f"the previous claim of {selected.name} is not recorded: specify one with --claim")
 
     async def work(client: AsyncClient) -> str:
-        if owner := selected.document.get("metadata", {}).get("annotations", {}).get(NAMESPACE_UID):
-            await trash.target_namespace(
-                client, selected.name, namespace, None if session.explicit_namespace else owner
-            )
+        owner = selected.document.get("metadata", {}).get("annotations", {}).get(NAMESPACE_UID)
+        await trash.target_namespace(client, selected.name, namespace, None if session.explicit_namespace else owner)
         document = await recovery.adopt(client, selected, namespace, claim, size)
         await verification.verify(client, namespace, claim, data_id(document))
         return document["metadata"]["name"]

@@ -15,7 +15,7 @@ from steersman_cli.formats.documents import output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.manifests import read_manifests, targets_of
 from steersman_cli.framework.options import dry_run_option
-from steersman_cli.framework.output import print_line
+from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target, qualified
 from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
@@ -104,6 +104,7 @@ class Deletion:
             dry_run=self.dry_run,
             timeout=session.timeout,
         )
+        print_warnings(result.warnings)
         if self.output:
             document = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
             print_documents([document], self.output, single=True)

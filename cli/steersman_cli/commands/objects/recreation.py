@@ -23,7 +23,7 @@ from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_wr
 from steersman_cli.framework.manifests import Manifest, targets_of
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.volumes.recovery import CLAIMS, deletion_notice
+from steersman_cli.volumes.recovery import CLAIMS
 from steersman_common import savedobjects
 from steersman_common.references import claim_names
 from steersman_common.savedobjects import core_kind, display_name
@@ -75,7 +75,6 @@ class Recreation:
         if await run_all((f'error when replacing "{i.manifest.source}"', self._check(i, deleted)) for i in items):
             print_line("Nothing was changed.", err=True)
             return 1
-        print_warnings(deletion_notice(item.old) for item in deleted if item.volume)
         if self.flags.dry_run != "none":
             for item in items:
                 self.flags.print_result(item.manifest.document, "replaced")
@@ -114,7 +113,8 @@ class Recreation:
             if error.reason != "AlreadyExists" and not (error.reason in ("NotFound", "Forbidden") and needed & new):
                 raise
         if item.old:
-            await self.client.delete(item.target.key, item.manifest.name, item.namespace, dry_run=True)
+            result = await self.client.delete(item.target.key, item.manifest.name, item.namespace, dry_run=True)
+            print_warnings(result.warnings if self.flags.dry_run != "none" else ())
             try:
                 await self._check_claims(item, deleted)
             except ApiError as error:

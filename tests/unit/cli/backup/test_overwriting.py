@@ -1,4 +1,4 @@
-"""The volumes of a namespace are swapped together."""
+"""Claims that are overwritten together are held from before the first swap until after the last."""
 
 from __future__ import annotations
 
@@ -8,17 +8,33 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.restore import Restorer
 from steersman_cli.volumes.recovery import VolumeError
 
 
-@pytest.mark.parametrize(("passing_checks", "swaps"), [(3, 0), (4, 2)])
-async def test_a_failure_swaps_all_volumes_or_none(
-    monkeypatch: pytest.MonkeyPatch, passing_checks: int, swaps: int
-) -> None:
-    commit, places = AsyncMock(), [(Mock(), Mock()) for _ in range(passing_checks)]
+@pytest.mark.parametrize(
+    ("passing_checks", "was_held", "succeeds", "expected"),
+    [
+        (3, False, True, ""),
+        (5, False, True, "hold hold release release"),
+        (5, True, True, "hold hold"),
+        (6, False, False, "hold hold swap swap"),
+        (6, True, True, "hold hold swap swap release release"),
+    ],
+)
+async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_checks, was_held, succeeds, expected):
+    log, places = [], [(Mock(), Mock()) for _ in range(passing_checks)]
+    commit = AsyncMock(side_effect=lambda: log.append("swap"))
+    set_hold = AsyncMock(side_effect=lambda _, backup: log.append("hold" if backup else "release") or was_held)
     monkeypatch.setattr(VolumeRestorer, "_check", AsyncMock(side_effect=[*places, VolumeError("a pod has started")]))
     monkeypatch.setattr(VolumeRestorer, "_stage", Mock(return_value=nullcontext(commit)))
-    with pytest.raises(VolumeError):
-        async with VolumeRestorer(Mock(), Mock(), Mock(), overwrite=True).prepared([(Mock(), {})] * 2):
-            raise VolumeError("the command fails at its first claim")
-    assert commit.await_count == swaps
+    monkeypatch.setattr(VolumeRestorer, "_set_hold", set_hold)
+    volumes = VolumeRestorer(AsyncMock(), Mock(), Mock(), overwrite=True)
+
+    async def step():
+        for swap in volumes._swaps.values():
+            await swap
+        return succeeds
+
+    await Restorer(volumes, Mock())._together([("volume", "claim", {"spec": {}})] * 2, [step])
+    assert " ".join(log) == expected

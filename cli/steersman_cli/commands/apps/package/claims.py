@@ -1,26 +1,27 @@
-"""Keeps track of a release's data. Helm deletes claims without a message, and a rollback creates them again empty."""
+"""Gives a rollback its data. Helm alone would create a revision's deleted claims again empty."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import suppress
 from typing import Final
 
-import click
-
+from steersman import quantity
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman_cli.framework.output import print_line, print_warnings
-from steersman_cli.framework.session import FIELD_MANAGER, Session
+from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
 from steersman_cli.volumes import trash
-from steersman_cli.volumes.listing import list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VolumeError, deletion_notice, get_or_none
+from steersman_cli.volumes.listing import Volume, list_trash
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, get_or_none
+from steersman_common.localvolumes import DATA_MISSING
 from steersman_common.savedobjects import core_kind
 from steersman_common.trash import RESTORED_CLAIM
+from steersman_common.volumedata import belongs_to, data_id
 
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
@@ -31,32 +32,6 @@ OWNS_VOLUME_NAME: Final = {
     "fieldsType": "FieldsV1",
     "fieldsV1": {"f:spec": {"f:volumeName": {}}},
 }
-
-
-@contextmanager
-def reporting_deletions(session: Session, release: str) -> Iterator[None]:
-    """Warn of each claim with data that the block deletes, even if the block fails."""
-
-    async def bound_claims(client: AsyncClient) -> dict[str, Document] | None:
-        try:
-            claims = await client.list(CLAIMS, session.namespace)
-        except ApiError:  # a chart without claims needs no access to them, and Helm reports other errors
-            return None
-        return {
-            claim["metadata"]["uid"]: claim
-            for claim in claims
-            if claim["spec"].get("volumeName") and "deletionTimestamp" not in claim["metadata"]
-        }
-
-    before = session.run(bound_claims) or {}
-    own = [
-        uid for uid, claim in before.items() if claim["metadata"].get("annotations", {}).get(RELEASE_NAME) == release
-    ]
-    try:
-        yield
-    finally:
-        if own and (after := session.run(bound_claims)) is not None:
-            print_warnings(deletion_notice(before[uid]) for uid in own if uid not in after)
 
 
 def _claims_of(objects: Iterable[Document], ownership: Document) -> Iterator[Document]:
@@ -82,46 +57,85 @@ async def _whereabouts(client: AsyncClient, namespace: str, name: str) -> str:
     return "the trash does not have this revision's data. Look for it in `steer volume list`, or in a backup"
 
 
-async def restore_claims(client: AsyncClient, revision: Release, objects: Iterable[Document]) -> None:
-    """Before a rollback, bring back the revision's deleted claims from the trash. Raises ApiError, ClickException."""
+async def _trashed_data(client: AsyncClient, revision: Release, namespace: str, name: str) -> Volume | None:
+    """Return the last data of the first claim that was deleted after a revision. Later claims are replacements."""
+    record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
+    secret = await get_or_none(client, "secrets", record, revision["namespace"])  # has the cluster's time
+    deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
+    by_claim = {
+        volume.trashed.spec.volume["spec"]["claimRef"].get("uid"): volume
+        for volume in await list_trash(client, namespace)  # oldest first
+        if volume.claim == f"{namespace}/{name}"
+        if volume.trashed and parse_time(volume.trashed.metadata.creation_timestamp) >= deployed_at
+    }
+    return next(iter(by_claim.values()), None)
+
+
+async def _problem(client: AsyncClient, claim: Document, earlier: Volume | None) -> str:
+    """Return why an existing claim does not have a revision's data, or ""."""
+    status = claim["status"]
+    if status["phase"] == "Lost" or any(entry["type"] == DATA_MISSING for entry in status.get("conditions", ())):
+        return "its data is missing; see `steer volume list`"
+    if earlier is None or earlier.trashed is None or belongs_to(old := earlier.trashed.spec.volume, claim):
+        return ""
+    with suppress(ApiError):  # the claim has no volume, or the user may not read it
+        name = claim["spec"].get("volumeName")
+        if name and (name == earlier.name or data_id(await client.get(VOLUMES, name)) == data_id(old)):
+            return ""
+    return f"it was created again, and the revision's data is in the trash as {earlier.name}. Delete the claim first"
+
+
+def _check_applicable(manifest: Document, claim: Document | None, earlier: Volume | None) -> None:
+    """Refuse a rollback that would fail or lose a claim after Helm has changed other objects."""
+    name, size = manifest["metadata"]["name"], str(manifest["spec"]["resources"]["requests"]["storage"])
+    if claim and "deletionTimestamp" in claim["metadata"]:
+        raise VolumeError(
+            f"the claim {name} is being deleted, and would disappear after the rollback. Stop the pods that use it, "
+            "and repeat the command"
+        )
+    current = str(claim["spec"]["resources"]["requests"]["storage"]) if claim else earlier.capacity if earlier else size
+    capacity = str(claim["status"].get("capacity", {}).get("storage", current)) if claim else current
+    shrinks = quantity.units(size) < quantity.units(current) and quantity.units(size) <= quantity.units(capacity)
+    if shrinks and RELEASE_NAME in (manifest["metadata"].get("annotations") or {}):
+        raise VolumeError(
+            f"the release was not rolled back, because the claim {name} cannot shrink from {current} to {size}. "
+            f"Instead, upgrade to the revision's chart and values with a size of {current}"
+        )
+
+
+async def restore_claims(
+    client: AsyncClient, revision: Release, objects: Iterable[Document], *, ignore_missing: bool
+) -> None:
+    """Check all claims of a revision, and then bring back the deleted ones from the trash. Raises ApiError, VolumeError."""
     ownership = {
         "labels": {"app.kubernetes.io/managed-by": "Helm"},
         "annotations": {RELEASE_NAME: revision["name"], "meta.helm.sh/release-namespace": revision["namespace"]},
     }
+    deleted, problems = [], []
     for manifest in _claims_of(objects, ownership):
         name, namespace = manifest["metadata"]["name"], manifest["metadata"].get("namespace") or revision["namespace"]
         try:
             claim = await get_or_none(client, CLAIMS, name, namespace)
-            trashed = [] if claim else await list_trash(client, namespace)  # oldest first
+            earlier = await _trashed_data(client, revision, namespace, name)
         except ApiError as error:
             if error.reason != "Forbidden":  # deploying a StatefulSet needs no access to claims
                 raise
             print_warnings([f"cannot check whether the claim {name} still has its data: {error.message}"])
             continue
+        _check_applicable(manifest, claim, earlier)
         if claim is not None:
-            if "deletionTimestamp" in claim["metadata"]:
-                raise click.ClickException(
-                    f"the claim {name} is being deleted, and would disappear after the rollback. Stop the pods that "
-                    "use it, and repeat the command"
-                )
-            continue
-        # The revision's data is the first that was deleted after it. Later volumes are replacements.
-        record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
-        secret = await get_or_none(client, "secrets", record, revision["namespace"])  # has the cluster's time
-        deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
-        volumes = [
-            volume
-            for volume in trashed
-            if volume.claim == f"{namespace}/{name}"
-            if volume.trashed and parse_time(volume.trashed.metadata.creation_timestamp) >= deployed_at
-        ]
-        if not volumes:
-            if not manifest["spec"].get("volumeName"):
-                print_warnings([f"the claim {name} starts empty: {await _whereabouts(client, namespace, name)}"])
-            continue
-        try:
-            await trash.restore(client, volumes[0], "", name, manifest["metadata"])
-        except VolumeError as error:
-            raise click.ClickException(f"the release was not rolled back: {error}") from None
+            problem = await _problem(client, claim, earlier)
+        elif earlier is not None:
+            deleted.append((earlier, manifest["metadata"]))
+            problem = await trash.node_problem(client, earlier)
+        else:
+            problem = "" if manifest["spec"].get("volumeName") else await _whereabouts(client, namespace, name)
+        problems += [f"claim {name}: {problem}"] if problem else []
+    if problems and not ignore_missing:
+        advice = "To roll back without that data, add --ignore-missing-data"
+        raise VolumeError("\n".join(["the release was not rolled back, because data is missing:", *problems, advice]))
+    print_warnings(problems)
+    for volume, metadata in deleted:
+        namespace, name = (await trash.restore(client, volume, "", metadata["name"], metadata)).split("/")
         await client.patch(CLAIMS, name, {"metadata": {"managedFields": [OWNS_VOLUME_NAME]}}, namespace)
-        print_line(f"volume/{volumes[0].name} restored from the trash as claim {namespace}/{name}", err=True)
+        print_line(f"volume/{volume.name} restored from the trash as claim {namespace}/{name}", err=True)

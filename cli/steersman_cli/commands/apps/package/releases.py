@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from typing import Any
 
 import click
 
 from steersman import goyaml
 from steersman_cli.commands.apps.package import options
-from steersman_cli.commands.apps.package.claims import reporting_deletions, restore_claims
+from steersman_cli.commands.apps.package.claims import restore_claims
 from steersman_cli.commands.apps.package.connection import Backend, connect
 from steersman_cli.commands.apps.package.options import flag, helm_flags
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
@@ -40,8 +40,7 @@ def _deploy(session: Session, action: str, name: str, chart: str, flags: Flags, 
     exists = bool(revisions) and revisions[-1]["status"] != "uninstalled"
     if exists and not simulated:
         _rename_earlier_manager(session, helm, name, revisions)
-    with reporting_deletions(session, name) if exists else nullcontext():
-        release = helm.deploy(action, name, chart, flags)
+    release = helm.deploy(action, name, chart, flags)
     if simulated and output == "text":
         click.echo(release.get("manifest", ""))
         return
@@ -58,13 +57,15 @@ def _rename_earlier_manager(session: Session, helm: Backend, name: str, revision
     session.run(lambda client: rename_earlier_manager(client, objects.values()))
 
 
-def _restore_claims(session: Session, helm: Backend, name: str, revision: int | None, known: list[int]) -> None:
+def _restore_claims(
+    session: Session, helm: Backend, name: str, revision: int | None, known: list[int], ignore_missing: bool
+) -> None:
     if (revision := revision or max(known, default=0) - 1) not in known:
         return  # Helm reports the error
     target, objects = helm.status(name, revision), {}
     with suppress(ValueError, KeyError):
         objects = _objects(target)
-    session.run(lambda client: restore_claims(client, target, objects.values()))
+    session.run(lambda client: restore_claims(client, target, objects.values(), ignore_missing=ignore_missing))
 
 
 def _objects(release: Release) -> dict[Any, Any]:
@@ -150,12 +151,16 @@ def diff(session: Session, /, name: str, chart: str, **flags: Any) -> int:
 @click.argument("revision", type=int, required=False)
 @options.applying_options
 @options.revision_options
+@click.option("--ignore-missing-data", is_flag=True, help="Roll back even if a claim cannot get the revision's data.")
 @json_option
 @click.pass_obj
-def rollback(session: Session, /, name: str, revision: int | None, output: str, **flags: Any) -> None:
+def rollback(
+    session: Session, /, name: str, revision: int | None, ignore_missing_data: bool, output: str, **flags: Any
+) -> None:
     """Roll back a release to REVISION, or to the previous revision.
 
-    Claims that were deleted since that revision get their data back from the trash.
+    Claims that were deleted since that revision get their data back from the trash. If a claim cannot get its data,
+    nothing is changed.
 
     \b
     Examples:
@@ -167,9 +172,8 @@ def rollback(session: Session, /, name: str, revision: int | None, output: str, 
     if not simulated:
         revisions = helm.history(name)
         _rename_earlier_manager(session, helm, name, revisions)
-        _restore_claims(session, helm, name, revision, [entry["revision"] for entry in revisions])
-    with reporting_deletions(session, name):
-        helm.rollback(name, revision, flags)
+        _restore_claims(session, helm, name, revision, [entry["revision"] for entry in revisions], ignore_missing_data)
+    helm.rollback(name, revision, flags)
     print_release(helm.status(name), "unchanged (dry run)" if simulated else "rolled back", output)
 
 
@@ -198,8 +202,7 @@ def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags:
     """
     helm = connect(session)
     for name in names:
-        with reporting_deletions(session, name):
-            kept_resources = helm.uninstall(name, helm_flags(flags))
+        kept_resources = helm.uninstall(name, helm_flags(flags))
         if kept_resources:
             print_line(kept_resources.strip(), err=output == "json")
         if output == "text":

@@ -1,0 +1,130 @@
+"""The rules that protect the data of provisioned volumes, whichever client writes.
+
+A write that Kubernetes accepts is never refused: it gets a warning, and its data is kept. Only the steps of moves and
+adoptions, which Kubernetes does not have, can be refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
+from steersman.errors import ApiError
+from steersman.types import Namespace, Pod
+from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_common import localvolumes as local
+from steersman_common import trash
+from steersman_common.shell import shell_command
+from steersman_common.trash import TrashedVolume
+from steersman_common.volumedata import Document, State, belongs_to, claim_users, is_provisioned, volume_state
+
+
+def admit_claim(request: Request, view: View) -> ApiError | None:
+    """Say where a deleted claim's data goes, and that a new claim of the same name does not get it."""
+    claim, name = request.subject, request.name
+    spec = claim.get("spec") or {}
+    if request.operation == DELETE:
+        document = view.find("PersistentVolume", "", spec["volumeName"]) if spec.get("volumeName") else None
+        if document and belongs_to(document, claim) and local.PROVISIONED_BY in _annotations(document):
+            volume = PersistentVolume.from_dict(dict(document))
+            period_s = _trash_period(volume, view)
+            advice = f". {trash.restore_advice(volume.name, name, request.namespace)}" if period_s else ""
+            request.warnings.append(f"when the claim {name} is deleted, {trash.fate_of(volume, period_s)}{advice}")
+    elif request.operation == CREATE and view.namespace and not (spec.get("volumeName") or spec.get("dataSource")):
+        owner = (view.namespace["metadata"].get("uid"), f"{request.namespace}/{name}", trash.TRASHED)
+        if earlier := [item for item in _trash(view) if (item.spec.namespace_uid, item.claim, item.state) == owner]:
+            newest = max(earlier, key=lambda item: item.metadata.creation_timestamp)
+            advice = trash.restore_advice(newest.name, name, request.namespace)
+            request.warnings.append(f"the claim {name} does not get its earlier data, which is in the trash. {advice}")
+    return None
+
+
+def admit_volume(request: Request, view: View) -> ApiError | None:
+    """Retain a volume whose protection is removed by hand. Its node would erase it while in use, or skip the trash."""
+    document = request.subject
+    if request.operation != UPDATE or not _is_erasable(document) or _is_erasable(request.old or document):
+        return None
+    volume = PersistentVolume.from_dict(document)
+    reference = volume.spec.claim_ref
+    claim = view.find("PersistentVolumeClaim", reference.namespace, reference.name) if reference else None
+    if _trash_period(volume, view) or (claim and belongs_to(document, claim)):
+        document["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+        request.warnings.append(
+            f"without {local.PROTECTION}, the data could be erased at once, so the reclaim policy is now Retain"
+        )
+    return None
+
+
+def validate(request: Request, view: View) -> ApiError | None:
+    """Refuse to move a volume that is in use, or to give a volume the data of another."""
+    document = request.subject
+    if not (document.get("spec") or {}).get("local"):
+        return None
+    if request.operation == CREATE:
+        problem = _path_problem(document, view)
+        return request.forbidden(problem) if problem else None
+    is_new_move = _annotations(document).get(local.MOVING_TO) not in (
+        None,
+        _annotations(request.old).get(local.MOVING_TO),
+    )
+    if is_new_move and (claim := document["spec"].get("claimRef")) and not _is_lost(document, view):
+        pods = (Pod.from_dict(dict(pod)) for pod in view.objects("Pod", claim.get("namespace", "")))
+        if users := claim_users(pods, claim.get("name", "")):
+            return request.forbidden(f"the pod {users[0].key} uses the volume: stop the pod first")
+    return None
+
+
+def _path_problem(new: Document, view: View) -> str:
+    """Return why a new volume may not have its path, or "". Adopting is also the first step in deleting an orphan."""
+    name, path = new["metadata"].get("name"), new["spec"]["local"].get("path", "")
+    node, directory = _annotations(new).get(local.SELECTED_NODE), path.rpartition("/")[2]
+    for other_name in {directory, f"{directory}-{node}"} - {name, ""}:
+        other = view.find("PersistentVolume", "", other_name)
+        if (
+            other
+            and _annotations(other).get(local.SELECTED_NODE) == node
+            and local.ADOPTED in {*_annotations(new), *_annotations(other)}
+        ):
+            return f"{path} on {node} has the data of the volume {other_name}: choose another node"
+        is_original = _annotations(other).get(local.MOVED_FROM, "").startswith(f"{node}/")
+        is_deletion = (new["spec"].get("claimRef") or {}).get("name") == f"deleting-{directory}"
+        if other and is_original and is_deletion and _is_lost(other, view):
+            return f"{path} on {node} is the last copy of {other_name}, whose moved data is missing: adopt it"
+    # Trashed data looks orphaned to a user who may not list the trash, or on a second node that sees the same disk.
+    for trashed in _trash(view) if local.ADOPTED in _annotations(new) else ():
+        # Under another name, another node's outdated copy may be adopted.
+        is_same = trashed.name == name or trashed.spec.node == node
+        if trashed.path == path and is_same and trashed.state != trash.RESTORING:
+            command = shell_command("steer volume restore {}", trashed.name)
+            return f"{path} is not orphaned, but in the trash. To get the data back, run `{command}`"
+    return ""
+
+
+def _is_erasable(volume: Document) -> bool:
+    """Whether the node erases a volume as soon as it is deleted. Without any finalizer, the data becomes an orphan."""
+    finalizers = volume["metadata"].get("finalizers")
+    deletes = is_provisioned(volume) and (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
+    return bool(deletes and finalizers and local.PROTECTION not in finalizers)
+
+
+def _is_lost(volume: Document, view: View) -> bool:
+    node = view.find("Node", "", _annotations(volume).get(local.SELECTED_NODE, ""))
+    return node is None or volume_state(volume) == State.LOST
+
+
+def _trash_period(volume: PersistentVolume, view: View) -> float:
+    storage_class = view.find("StorageClass", "", volume.spec.storage_class_name)
+    settings = view.find("Namespace", "", trash.SETTINGS_NAMESPACE)
+    return trash.period_of(
+        volume,
+        StorageClass.from_dict(dict(storage_class)) if storage_class else None,
+        Namespace.from_dict(dict(settings)) if settings else None,
+    )
+
+
+def _trash(view: View) -> Iterator[TrashedVolume]:
+    return (TrashedVolume.from_dict(dict(item)) for item in view.objects(TrashedVolume.KIND, ""))
+
+
+def _annotations(document: Document | None) -> Document:
+    return (document["metadata"].get("annotations") or {}) if document else {}

@@ -1,0 +1,27 @@
+"""Runs the commands that messages suggest. tests/unit/source/test_advice.py fails for a suggestion that no test names.
+
+A suggestion is named "MODULE: TEMPLATE": the last two parts of its module's name, and its `shell_command` template.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+from tests.e2e.raised import Lab
+
+VALUE = r"(?:'[^']*'|[\w./:=-]*\w)"
+
+
+def advised(output: str, suggestion: str) -> list[str]:
+    """Return the arguments of the last command in the output that fits a suggestion."""
+    pattern = VALUE.join(map(re.escape, suggestion.partition(": ")[2].split("{}")))
+    commands = re.findall(f"{pattern}(?: -n {VALUE})?", output)
+    assert commands, f"{suggestion!r} is not in: {output}"
+    return shlex.split(commands[-1])[1:]
+
+
+def follow(lab: Lab, output: str, suggestion: str, *flags: str) -> list[str]:
+    """Run a suggested command, which must succeed, and return its arguments. The caller checks its effect."""
+    lab.steer(*(arguments := advised(output, suggestion)), *flags)
+    return arguments
