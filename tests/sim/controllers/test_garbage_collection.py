@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
+
+from steersman import ApiError, AsyncClient
 
 
 @pytest.fixture(autouse=True)
@@ -63,4 +66,12 @@ async def test_an_owner_that_only_left_the_cache_keeps_its_dependents(world: Any
     await create(world, "kept", await create(world, "owner", kind="Secret", finalizers=["example.com/keep"]))
     world.controllers.caches["Secret"]._replace({}, world.store.revision)
     await world.fixpoint()
+    assert "kept" in await names(world)
+
+
+async def test_an_owner_that_cannot_be_read_keeps_its_dependents(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    get = AsyncMock(side_effect=ApiError("ServiceUnavailable", "no leader"))
+    monkeypatch.setattr(AsyncClient, "get", get)
+    await create(world, "kept", {"apiVersion": "v1", "kind": "Secret", "name": "db", "uid": "2"})
+    assert get.called
     assert "kept" in await names(world)

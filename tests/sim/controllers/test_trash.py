@@ -277,3 +277,30 @@ async def test_a_volume_cannot_return_to_a_node_where_its_copy_was_adopted(world
     with pytest.raises(ApiError, match="choose another node"):
         await recovery.recreate_on(world.client, before, await world.client.get(recovery.Node, "n2"))
     assert await phases(world) == ["Bound", "Bound"]
+
+
+async def test_a_volume_is_not_released_for_the_trash_record_of_another_volume(world: Any) -> None:
+    document = await world.client.get(VOLUMES, await bound_volume(world))
+    await delete(world)
+    (trashed,) = await world.client.list(TrashedVolume)
+    document["metadata"]["uid"] = "another"
+    volume, plan = controller.PersistentVolume.from_dict(document), controller.Plan()
+    controller.move_to_trash(volume, controller.Disposal(document, 60, trashed), world.clock.now(), plan)
+    assert not plan.result().intents
+
+
+async def test_a_claim_that_was_replaced_has_no_namespace_uid(world: Any) -> None:
+    await bound_volume(world)
+    old = await world.client.get(controller.PersistentVolumeClaim, "data", "shop")
+    assert await controller.namespace_uid_of(world.client, old)
+    await delete(world)
+    await provision(world)
+    assert await controller.namespace_uid_of(world.client, old) == ""
+
+
+@pytest.mark.parametrize(("source", "forgotten"), [("local", True), ("hostPath", False)])
+def test_shared_data_waits_for_a_node_that_can_erase_it(source: str, forgotten: bool) -> None:
+    now = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
+    metadata = {"name": "v", "deletionTimestamp": now.isoformat(), "finalizers": [controller.local.FINALIZER]}
+    trashed = TrashedVolume.from_dict({"metadata": metadata, "spec": {"volume": {"spec": {source: {"path": "/v"}}}}})
+    assert bool(controller.reconcile(controller.View(trashed), now).intents) == forgotten

@@ -90,3 +90,7 @@ def test_requests_that_may_ask_for_it_are_known_by_their_headers_names() -> None
     assert is_requested(["Accept", "Impersonate-User"])
     assert is_requested(["impersonate-extra-x"])
     assert not is_requested(["Accept", "User-Agent"])
+
+
+def test_a_name_that_only_resembles_a_service_account_needs_the_right_for_users():
+    assert 'resource "users"' in _refusal(("Impersonate-User", "system:serviceaccount:shop:cart:more"))

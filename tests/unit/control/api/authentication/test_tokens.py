@@ -154,13 +154,15 @@ async def test_a_legacy_token_counts_while_its_secret_holds_it(world):
     token = world.tokens.issue_legacy("shop", "cart", "sa-1", "s")
     import base64
 
-    async def hold(value: str) -> None:
-        document = {"metadata": {"uid": "x"}, "data": {"token": base64.b64encode(value.encode()).decode()}}
+    async def hold(value: str, **metadata: str) -> None:
+        document = {"metadata": {"uid": "x", **metadata}, "data": {"token": base64.b64encode(value.encode()).decode()}}
         await world.store.commit([Txn((Put("/core/secrets/shop/s", msgspec.json.encode(document)),))])
 
     assert "no longer exists" in await world.refused(token)
     await hold(token)
     assert (await world.authenticator.token(token))[0].user == "system:serviceaccount:shop:cart"
+    await hold(token, deletionTimestamp="2026-01-01T00:00:00Z")
+    assert "no longer exists" in await world.refused(token)
     await hold("another")
     assert "a different token" in await world.refused(token)
 

@@ -135,3 +135,21 @@ async def test_a_node_cannot_read_the_secrets_of_a_csi_controller(api):
         await api.client.create({"apiVersion": "v1", "kind": kind, "metadata": {"name": "data"}, "spec": spec})
     await _pod(api, "mine", "n1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
     assert {call: why(api, "get", "secrets", call.lower()) is None for call in allowed} == allowed
+
+
+@pytest.mark.parametrize("verb", ["get", "post", "put", "patch", "delete"])
+async def test_a_node_may_only_read_the_registry(api, verb):
+    assert (why(api, verb, "", path="/v2/web/manifests/1") is None) == (verb == "get")
+
+
+async def test_a_volumes_secret_is_readable_only_in_the_namespace_that_the_volume_names(api):
+    csi = {"driver": "d", "volumeHandle": "h", "nodePublishSecretRef": {"namespace": "storage", "name": "key"}}
+    for kind, spec in {
+        "PersistentVolume": {"capacity": {"storage": "1Gi"}, "csi": csi},
+        "PersistentVolumeClaim": {"resources": {"requests": {"storage": "1Gi"}}, "volumeName": "data"},
+    }.items():
+        spec["accessModes"] = ["ReadWriteOnce"]
+        await api.client.create({"apiVersion": "v1", "kind": kind, "metadata": {"name": "data"}, "spec": spec})
+    await _pod(api, "mine", "n1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    assert why(api, "get", "secrets", "key", namespace="storage") is None
+    assert why(api, "get", "secrets", "key", namespace="default") is not None

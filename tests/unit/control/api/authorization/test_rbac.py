@@ -171,6 +171,9 @@ async def test_changing_finalizers_is_exempt_only_if_nothing_else_changes(people
     finalizer = {"metadata": {"finalizers": ["example.com/keep"]}}
     with pytest.raises(ApiError, match="permissions not currently held"):
         await ann.patch("roles", "secrets", finalizer | {"rules": rules("*", "secrets")}, "default", format="merge")
+    labelled = {"metadata": finalizer["metadata"] | {"labels": {"a": "b"}}}  # aggregation selects roles by label
+    with pytest.raises(ApiError, match="permissions not currently held"):
+        await ann.patch("roles", "secrets", labelled, "default", format="merge")
     await ann.patch("roles", "secrets", finalizer, "default", format="merge")
 
 
@@ -199,6 +202,9 @@ async def test_an_aggregation_rule_needs_every_right(people):
         await people.write("ClusterRole", "all", by=ann, aggregationRule=selector)
     assert "must have cluster-admin privileges to use the aggregationRule" in refused.value.message
     await people.write("ClusterRole", "all", aggregationRule=selector)
+    removal = {"aggregationRule": None, "metadata": {"finalizers": ["example.com/keep"]}}
+    with pytest.raises(ApiError, match="to use the aggregationRule"):
+        await ann.patch("clusterroles", "all", removal, format="merge")
 
 
 async def test_a_binding_is_never_turned_to_another_role(people, api):

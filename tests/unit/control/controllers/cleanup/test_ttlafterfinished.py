@@ -31,3 +31,16 @@ def test_a_job_goes_so_long_after_its_end(
     result = reconcile(View(Job.decode(msgspec.json.encode(document))), now)
     assert [(one.uid, one.propagation) for one in result.intents] == ([("u", "Foreground")] if deleted else [])
     assert result.requeue_after == again
+
+
+@pytest.mark.parametrize("complete", ["False", "True"])
+def test_a_false_condition_does_not_start_the_ttl(now: Any, complete: str) -> None:
+    conditions = [
+        {"type": "Failed", "status": "False", "lastTransitionTime": "2026-01-01T11:00:00Z"},
+        {"type": "Complete", "status": complete, "lastTransitionTime": "2026-01-01T12:00:00Z"},
+    ]
+    spec = {"template": {}, "ttlSecondsAfterFinished": 60}
+    job = Job.from_dict(
+        {"metadata": {"name": "work", "resourceVersion": "7"}, "spec": spec, "status": {"conditions": conditions}}
+    )
+    assert not reconcile(View(job), now).intents
