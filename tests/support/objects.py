@@ -38,3 +38,10 @@ def stored_pod(name: str = "web", *, metadata: dict[str, Any] | None = None, **f
 
 def _given(**fields: Any) -> dict[str, Any]:
     return {key: value for key, value in fields.items() if value is not None}
+
+
+def saved(
+    kind: str, name: str, api_version: str = "v1", metadata: dict[str, Any] | None = None, **fields: Any
+) -> dict[str, Any]:
+    own = {"name": name, "namespace": "shop", "uid": name, "resourceVersion": "7", **(metadata or {})}
+    return {"apiVersion": api_version, "kind": kind, "metadata": own, "spec": {}, **fields}

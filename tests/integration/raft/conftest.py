@@ -22,6 +22,8 @@ from steersman.clock import SystemClock, SystemEntropy
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
+THREE = ("control-1", "control-2", "control-3")
+
 
 class Register:
     """A state machine: the last value of each key, and every value in order."""
@@ -157,3 +159,21 @@ async def raft_lab(tmp_path: Path) -> AsyncIterator[Lab]:
     finally:
         for name in list(lab.nodes):
             await lab.kill(name)
+
+
+async def start_all(lab: Lab) -> RaftNode:
+    for name in THREE:
+        await lab.start(name)
+    return await lab.leader()
+
+
+async def write(lab: Lab, value: bytes) -> None:
+    """Write as a client does: to whoever leads, again while nobody does."""
+    async with asyncio.timeout(PATIENCE_S):
+        while True:
+            try:
+                await (await lab.leader()).propose(value)
+            except NotLeaderError:
+                pass  # it may be written for all that, and is then written twice
+            else:
+                return

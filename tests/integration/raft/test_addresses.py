@@ -9,8 +9,7 @@ import pytest
 
 from control.member.relocation import record_moves
 from steersman_common.ipfamilies import host_of
-from tests.integration.raft.conftest import Lab
-from tests.integration.raft.test_cluster import THREE, start_all, write
+from tests.integration.raft.conftest import THREE, Lab, start_all, write
 from tests.patience import until
 
 

@@ -13,30 +13,10 @@ from control.raft import transport_pb2 as pb
 from control.raft import transport_pb2_grpc as rpc
 from control.raft.channels import channel_credentials
 from control.raft.interface import TlsFiles
-from control.raft.node import NotLeaderError, RaftConfig, RaftNode
+from control.raft.node import RaftConfig, RaftNode
 from steersman.clock import SystemClock, SystemEntropy
-from tests.integration.raft.conftest import Authority, Lab, Register
+from tests.integration.raft.conftest import THREE, Authority, Lab, Register, start_all, write
 from tests.patience import PATIENCE_S
-
-THREE = ("control-1", "control-2", "control-3")
-
-
-async def start_all(lab: Lab) -> RaftNode:
-    for name in THREE:
-        await lab.start(name)
-    return await lab.leader()
-
-
-async def write(lab: Lab, value: bytes) -> None:
-    """Write as a client does: to whoever leads, again while nobody does."""
-    async with asyncio.timeout(PATIENCE_S):
-        while True:
-            try:
-                await (await lab.leader()).propose(value)
-            except NotLeaderError:
-                pass  # it may be written for all that, and is then written twice
-            else:
-                return
 
 
 async def test_writes_reach_every_member_over_tls(raft_lab: Lab) -> None:

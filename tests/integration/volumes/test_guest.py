@@ -16,7 +16,7 @@ from node.host.commands import run
 from node.volumes import provisioned
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumeUse
-from tests.integration.volumes.test_sizes import MIB, Disk
+from tests.integration.volumes.conftest import MIB, Disk
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
 

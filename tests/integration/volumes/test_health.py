@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from node.host import mounts
 from node.host.commands import run
 from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import diskimage, health, inventory, provisioned, shared
@@ -18,22 +17,14 @@ from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 from steersman_common import localvolumes as local
-from tests.integration.volumes.test_sizes import MIB, Disk, disk, fill, free  # noqa: F401 - disk is a fixture
+from tests.integration.volumes.conftest import MIB, Disk, fill, free, small_disk
 from tests.patience import wait_until
 
-# ruff: noqa: F811
 NAME = "pvc-5e1c7c46-2f8c-4d5b-9a6d-2f1f4f7a1b11"
 
 
 def state_of(disk: Disk, use: VolumeUse) -> health.VolumeState | None:
     return health.observe(use.volume, disk.notes)
-
-
-def small_disk(disk: Disk, mebibytes: int) -> Path:
-    parent = disk.folder / "volumes"
-    parent.mkdir()
-    mounts.mount_tmpfs(parent, f"size={mebibytes}m")
-    return parent
 
 
 def old_image(path: Path, size: int) -> None:

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-import hashlib
 import io
-import json
 import os
 import signal
 import subprocess
@@ -13,8 +10,7 @@ import tarfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -22,19 +18,16 @@ from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, diskimage, freezer, freezing, inventory, provisioned, replaced, shared, staging
+from node.volumes import archives, diskimage, freezer, freezing, inventory, replaced, shared, staging
 from node.volumes.transfer import export
-from node.volumes.transfer.streams import VolumeStreams
 from steersman.types import Node, Pod
-from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.listing import compare
 from steersman_cli.volumes.recovery import affinity
-from steersman_common.localvolumes import LAYOUT, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman_common.localvolumes import LAYOUT
+from tests.integration.volumes.transfers import Frame, Start, TransferHost
 from tests.patience import wait_until
 
-Frame, Start = pb.StreamFrame, pb.VolumesStart
 MIB = 1 << 20
 FILL = r"""
 mkdir -m 2750 dir empty; echo rows >dir/file; chown -R 70:71 dir; chmod 4711 dir/file
@@ -48,55 +41,10 @@ cat dir/file; tail -c4 sparse
 """
 
 
-class Peer:
-    def __init__(self, frames: list[Frame]) -> None:
-        self.frames, self.sent, self.gone = frames, [], asyncio.Event()
-
-    async def send(self, frame: Frame) -> None:
-        self.sent.append(frame)
-
-    async def receive(self) -> Frame:
-        return self.frames.pop(0)
-
-
-class Host:
-    def __init__(self, directory: Path) -> None:
-        self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
-        self.streams = VolumeStreams(
-            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), paths=set, keep_free=lambda _: 0)
-        )
-
-    def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
-        name = f"pvc-{number:08d}-0000-0000-0000-000000000000"
-        annotations = {PROVISIONED_BY: PROVISIONER} | ({SIZE: WATCHED} if watched else {})
-        claim = {"namespace": "shop", "name": f"data-{number}"}
-        spec = {"local": {"path": str(self.parent / name)}, "capacity": {"storage": "16Mi"}, "claimRef": claim, **spec}
-        return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
-
-    def mount(self, document: dict[str, Any]) -> Path:
-        return provisioned.prepare(PersistentVolume.from_dict(document), self.notes)
-
-    async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame) -> list[Frame]:
-        peer = Peer(list(frames))
-        await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()]), peer)
-        assert {path.suffix for path in self.parent.glob(".pvc-*")} <= {".json"}, "temporary volumes are deleted"
-        return peer.sent
-
-    async def export(self, document: dict[str, Any]) -> bytes:
-        frames = await self.call(Start.EXPORT, document)
-        assert frames[-1].HasField("exit"), frames[-1]
-        return b"".join(frame.stdout for frame in frames)
-
-    async def restore(self, document: dict[str, Any], archive: bytes, mode: Start.Mode = Start.IMPORT) -> str:
-        """Returns the refusal, or ""."""
-        end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
-        return (await self.call(mode, document, Frame(stdin=archive), end))[-1].refused.message
-
-
 @pytest.fixture
-def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[TransferHost]:
     monkeypatch.setattr(export, "KEEP_FREE", 0.0)
-    yield Host(tmp_path)
+    yield TransferHost(tmp_path)
     for place in mounts.mounts_below(tmp_path):
         freezer.thaw(Path(place))
         mounts.unmount(place)
@@ -109,7 +57,7 @@ def shell(directory: Path, script: str) -> str:
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image to directory", "directory to image"])
-async def test_owners_modes_links_attributes_and_holes_survive(host: Host, watched: bool) -> None:
+async def test_owners_modes_links_attributes_and_holes_survive(host: TransferHost, watched: bool) -> None:
     source, target = host.document(1, watched=watched), host.document(2, watched=not watched)
     original = host.mount(source)
     shell(original, FILL)
@@ -132,7 +80,7 @@ async def test_owners_modes_links_attributes_and_holes_survive(host: Host, watch
     assert (restored / "sparse").stat().st_blocks * 512 < MIB
 
 
-async def test_a_block_volume_survives_with_what_was_not_synced(host: Host) -> None:
+async def test_a_block_volume_survives_with_what_was_not_synced(host: TransferHost) -> None:
     source, target = host.document(1, volumeMode="Block"), host.document(2, volumeMode="Block")
     with host.mount(source).open("r+b", buffering=0) as device:
         os.pwrite(device.fileno(), b"rows", 5 * MIB)
@@ -144,7 +92,7 @@ async def test_a_block_volume_survives_with_what_was_not_synced(host: Host) -> N
     assert host.mount(target).read_bytes() == bytes(5 * MIB) + b"rows" + bytes(11 * MIB - 4)
 
 
-async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_pods(host: Host) -> None:
+async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_pods(host: TransferHost) -> None:
     document = host.document(1)
     shell(host.mount(document), "echo saved >rows")
     archive = await host.export(document)
@@ -165,7 +113,7 @@ async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_p
     assert shell(host.mount(document), "ls; cat rows") == "rows\nsaved\n"
 
 
-async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(host: Host) -> None:
+async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(host: TransferHost) -> None:
     host.mount(host.document(1))
     moving = host.document(2, nodeAffinity=affinity(Node.from_dict({"metadata": {"name": "old"}})))
     moving["metadata"]["uid"] = "u"
@@ -176,14 +124,14 @@ async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(ho
     ]
 
 
-async def test_an_archive_that_does_not_fit_leaves_no_volume(host: Host) -> None:
+async def test_an_archive_that_does_not_fit_leaves_no_volume(host: TransferHost) -> None:
     source = host.document(1, watched=True)
     shell(host.mount(source), "head -c 24M /dev/urandom >rows")
     assert "does not fit" in await host.restore(host.document(2), await host.export(source))
     assert [path.name for path in host.parent.iterdir()] == [source["metadata"]["name"]]
 
 
-async def test_a_shared_volume_is_read_live_and_restored_as_a_directory(host: Host) -> None:
+async def test_a_shared_volume_is_read_live_and_restored_as_a_directory(host: TransferHost) -> None:
     host.parent.mkdir()
     mounts.mount_tmpfs(host.parent, "")
     source, target = host.document(1), host.document(2)
@@ -196,7 +144,7 @@ async def test_a_shared_volume_is_read_live_and_restored_as_a_directory(host: Ho
     assert shell(Path(target["spec"]["hostPath"]["path"]), "cat rows; stat -c %a .") == "saved\n777\n"
 
 
-async def test_the_copy_of_a_very_deep_directory_is_deleted(host: Host) -> None:
+async def test_the_copy_of_a_very_deep_directory_is_deleted(host: TransferHost) -> None:
     document = host.document(1, watched=True)
     place = host.mount(document)
     shell(place, f"mkdir -p {'d/' * 1100}")
@@ -206,13 +154,13 @@ async def test_the_copy_of_a_very_deep_directory_is_deleted(host: Host) -> None:
         shell(place, "rm -rf d")
 
 
-async def test_other_directories_of_the_host_are_not_served(host: Host, tmp_path: Path) -> None:
+async def test_other_directories_of_the_host_are_not_served(host: TransferHost, tmp_path: Path) -> None:
     document = host.document(1, local={"path": str(tmp_path)})
     assert "not provisioned by the cluster" in (await host.call(Start.EXPORT, document))[-1].refused.message
 
 
 async def test_without_space_for_a_copy_the_volume_is_read_live_and_says_so(
-    host: Host, monkeypatch: pytest.MonkeyPatch
+    host: TransferHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(export, "KEEP_FREE", 1.0)
     monkeypatch.setattr(export, "KEEP_FREE_MAX", 1 << 60)
@@ -224,7 +172,7 @@ async def test_without_space_for_a_copy_the_volume_is_read_live_and_says_so(
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["frozen file systems", "paused pod"])
-def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: Host, watched: bool) -> None:
+def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: TransferHost, watched: bool) -> None:
     documents = [host.document(number, watched=watched) for number in (1, 2)]
     log, table = (host.mount(document) / "rows" for document in documents)
     group = f"steersman-test-{os.getpid()}-{host.notes.parent.name}"
@@ -256,7 +204,7 @@ def freezer_of_this_process() -> int:
 
 
 @pytest.mark.parametrize("with_freezer", [False, True], ids=["agent", "agent and freezer"])
-def test_a_file_system_is_thawed_after_the_agent_was_killed(host: Host, with_freezer: bool) -> None:
+def test_a_file_system_is_thawed_after_the_agent_was_killed(host: TransferHost, with_freezer: bool) -> None:
     place = host.mount(host.document(1))
     if (agent := os.fork()) == 0:
         try:
@@ -278,7 +226,7 @@ def test_a_file_system_is_thawed_after_the_agent_was_killed(host: Host, with_fre
     assert not list(host.parent.glob(".pvc-*"))
 
 
-def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: Host) -> None:
+def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: TransferHost) -> None:
     place = host.mount(host.document(1))
     with pytest.raises(OSError, match="longer than the 1 s"), freezing.frozen([place], host.notes, 1):
         accepts_writes(place)
@@ -288,7 +236,7 @@ def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: Hos
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
-async def test_paths_beyond_the_kernels_limit_survive(host: Host, watched: bool) -> None:
+async def test_paths_beyond_the_kernels_limit_survive(host: TransferHost, watched: bool) -> None:
     source, target = host.document(1, watched=watched), host.document(2)
     nest = "mkdir up; echo $i >up/$(printf f%0250d); truncate -s 1M up/holes; mv deep up/$(printf %0199d); mv up deep"
     shell(host.mount(source), f"mkdir deep; (cd deep; {FILL}); ln deep/hardlink z; for i in $(seq 45); do {nest}; done")
@@ -299,7 +247,7 @@ async def test_paths_beyond_the_kernels_limit_survive(host: Host, watched: bool)
 
 
 @pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
-async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host: Host, watched: bool) -> None:
+async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host: TransferHost, watched: bool) -> None:
     document = host.document(1, watched=watched)
     rows = host.mount(document) / "rows"
     archive = await host.export(document)
@@ -314,7 +262,7 @@ async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host:
 
 @pytest.mark.parametrize(("layout", "renames"), [("image", 1), ("image", 2), ("directory", 1), ("shared", 1)])
 async def test_a_swap_that_stops_halfway_keeps_the_old_data_and_starts_no_pod(
-    host: Host, monkeypatch: pytest.MonkeyPatch, layout: str, renames: int
+    host: TransferHost, monkeypatch: pytest.MonkeyPatch, layout: str, renames: int
 ) -> None:
     document = host.document(1, watched=layout != "image")
     path = host.mount(document)
@@ -356,7 +304,7 @@ def test_a_long_path_never_follows_a_link_out_of_the_volume(tmp_path: Path) -> N
     assert not any(outside.iterdir())
 
 
-async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(host: Host) -> None:
+async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(host: TransferHost) -> None:
     document = host.document(1, watched=True)
     host.mount(document)
     archive = await host.export(document)

@@ -23,12 +23,10 @@ from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
-from tests.integration.volumes import test_transfer
-from tests.integration.volumes.test_health import small_disk
-from tests.integration.volumes.test_sizes import MIB, Disk, disk, free  # noqa: F401 - disk is a fixture
+from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
+from tests.integration.volumes.transfers import Peer, Start, TransferHost
 from tests.patience import until
 
-# ruff: noqa: F811
 LAYOUTS = ("directory", "image", "block", "shared")
 THRESHOLD = 10 * MIB  # for evictions; the trash keeps another 16 MiB free
 
@@ -204,7 +202,7 @@ async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> N
 async def test_a_restore_or_move_gets_space_unless_it_would_fail_anyway(
     host: Host, tmp_path: Path, size: str, has_data: bool, refusal: str
 ) -> None:
-    transfers = test_transfer.Host(tmp_path / "source")
+    transfers = TransferHost(tmp_path / "source")
     source = transfers.document(1, watched=True)
     (transfers.mount(source) / "rows").write_text("kept")
     archive = await transfers.export(source)
@@ -283,16 +281,16 @@ async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: H
 
 
 async def test_a_backup_or_restore_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_path: Path) -> None:
-    transfers = test_transfer.Host(tmp_path)
+    transfers = TransferHost(tmp_path)
     transfers.parent, transfers.notes = host.parent, host.notes
     transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
     source = transfers.document(1, watched=True)
     (transfers.mount(source) / "rows").write_bytes(b"x" * 10 * MIB)
     host.leave_free(30)
-    ready, *_ = await transfers.call(test_transfer.Start.EXPORT, source)
+    ready, *_ = await transfers.call(Start.EXPORT, source)
     assert "can spare" in ready.volumes_ready.live_reason
-    peer = test_transfer.Peer([])
-    start = test_transfer.Start(mode="IMPORT_OVERWRITE", volumes=[json.dumps(source).encode()], spare_bytes=10 * MIB)
+    peer = Peer([])
+    start = Start(mode="IMPORT_OVERWRITE", volumes=[json.dumps(source).encode()], spare_bytes=10 * MIB)
     await transfers.streams.serve(start, peer)
     assert "to keep the current data in the trash" in peer.sent[-1].refused.message
 

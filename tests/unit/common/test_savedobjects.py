@@ -2,18 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from steersman_common import savedobjects as objects
+from tests.support.objects import saved
 
 OWNED = [{"kind": "Owner", "name": "o", "uid": "old", "controller": True}]
-
-
-def saved(
-    kind: str, name: str, api_version: str = "v1", metadata: dict[str, Any] | None = None, **fields: Any
-) -> dict[str, Any]:
-    own = {"name": name, "namespace": "shop", "uid": name, "resourceVersion": "7", **(metadata or {})}
-    return {"apiVersion": api_version, "kind": kind, "metadata": own, "spec": {}, **fields}
 
 
 def test_transient_objects_are_left_out_and_workloads_come_after_what_they_need() -> None:

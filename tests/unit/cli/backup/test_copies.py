@@ -13,7 +13,7 @@ from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.localvolumes import PROVISIONED_BY
-from tests.unit.common.test_savedobjects import saved
+from tests.support.objects import saved
 
 
 def copied(document: dict[str, Any]) -> dict[str, Any]:

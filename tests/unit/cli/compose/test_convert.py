@@ -7,29 +7,7 @@ from steersman_cli.compose._binds import DISPOSABLE
 from steersman_cli.compose.convert import PROJECT, SERVICE, convert
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project
-
-
-def converted(services, local=True, **more):
-    full = {name: {"image": "x", "networks": {"default": None}, **service} for name, service in services.items()}
-    return convert(Project("shop", {"name": "shop", "services": full, **more}, ()), local=local)
-
-
-def one(kind, made, name=None):
-    (found,) = [
-        document
-        for document in made.documents
-        if document["kind"] == kind and name in (None, document["metadata"]["name"])
-    ]
-    return found
-
-
-def pod_of(service, **more):
-    made = converted({"web": service}, **more)
-    return made.services["web"][-1]["spec"]["template"]["spec"]
-
-
-def container_of(service, **more):
-    return pod_of(service, **more)["containers"][0]
+from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of
 
 
 def test_a_project_is_a_namespace_whose_services_are_found_by_name():

@@ -9,7 +9,7 @@ from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.convert import CONFIG_HASH, convert
 from steersman_cli.compose.project import Project, ProjectError
 from steersman_common.annotations import DNS_ALIASES
-from tests.unit.cli.compose.test_convert import container_of, converted, one, pod_of
+from tests.unit.cli.compose.conftest import container_of, converted, one, pod_of
 
 
 def volume(name):

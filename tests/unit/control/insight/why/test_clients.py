@@ -7,35 +7,16 @@ from typing import Any
 import pytest
 
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED
-from steersman_common.inspections import Connect, ListSockets, Lookup, Outcome, Resolution, Resolve, Socket, Sockets
-from tests.unit.control.insight.why.test_services import WEB, service
+from steersman_common.inspections import Connect, ListSockets, Lookup, Outcome, Resolve, Socket, Sockets
+from tests.unit.control.insight.why.situations import LOST, OK, WEB, client_and_service, resolution
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts
 
-OK, LOST = Outcome.CONNECTED, Outcome.TIMED_OUT
 DENY_ALL = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: shut}, spec: {podSelector: {}}}"
 ON_LOOPBACK = Sockets((Socket("TCP", "127.0.0.1", 80),), {80: Outcome.REFUSED})
 
 
-def resolution(lookup: Lookup, *addresses: str) -> Resolution:
-    return Resolution(lookup, "web", "web.default.svc.cluster.local", "192.0.2.53", addresses)
-
-
-def cluster(client: dict[str, Any] | None = None, **spec: Any) -> World:
-    """A client on node-2 that reaches a Service with one pod on node-1."""
-    world = World()
-    world.put(pod("web-1", ready=True, labels=WEB, status={"podIP": "10.0.0.1"}))
-    world.put(pod("shell", on="node-2", ready=True, status={"podIP": "10.0.1.2"}, **(client or {})))
-    world.put(service(**{"selector": WEB, "clusterIP": "10.96.0.7", **spec}))
-    world.agents.replies = {
-        Resolve: resolution(Lookup.RESOLVED, "10.96.0.7"),
-        ListSockets: Sockets((Socket("TCP", "0.0.0.0", 80),), {80: OK}),
-        Connect: [OK, OK],
-    }
-    return world
-
-
 def test_success_lists_the_steps_and_only_the_service_and_its_pod_are_contacted() -> None:
-    world = cluster()
+    world = client_and_service()
     answer = world.why("Service", "web", client="shell")
     assert (answer.state, answer.answer) == ("fine", "Service web accepts connections from pod shell on port 80.")
     assert all(step in texts(answer) for step in ("web is 10.96.0.7", "connected to pod web-1", "each listens"))
@@ -63,14 +44,14 @@ def test_success_lists_the_steps_and_only_the_service_and_its_pod_are_contacted(
     ],
 )
 def test_the_first_failing_step_is_the_cause(client: dict[str, Any], replies: dict[type, Any], cause: str) -> None:
-    world = cluster(client)
+    world = client_and_service(client)
     world.agents.replies |= replies
     answer = world.why("Service", "web", client="shell")
     assert (answer.state, cause in answer.cause) == ("wrong", True), answer.answer
 
 
 def test_a_policy_is_named_only_to_those_who_may_read_it_and_the_network_is_not_blamed_instead() -> None:
-    world = cluster()
+    world = client_and_service()
     world.put(DENY_ALL)
     world.agents.replies[Connect] = [LOST, LOST]
     assert world.why("Service", "web", client="shell").remedy.endswith("steer edit networkpolicy/shut -n default")
@@ -81,7 +62,7 @@ def test_a_policy_is_named_only_to_those_who_may_read_it_and_the_network_is_not_
 
 
 def test_agents_of_the_previous_release_give_no_verdict() -> None:
-    world = cluster()
+    world = client_and_service()
     world.agents.replies = {}
     answer = world.why("Service", "web", client="shell")
     assert (answer.state, "no connection was tested" in answer.answer) == ("unknown", True)
@@ -90,7 +71,7 @@ def test_agents_of_the_previous_release_give_no_verdict() -> None:
 
 
 def test_no_node_is_asked_without_the_rights() -> None:
-    world = cluster()
+    world = client_and_service()
     world.agents.forbidden = {"pods/exec", "pods/portforward"}
     assert world.why("Service", "web", client="shell").state == "unknown"
     assert not world.agents.asked
@@ -98,13 +79,13 @@ def test_no_node_is_asked_without_the_rights() -> None:
 
 @pytest.mark.parametrize("spec", [{"selector": None}, {"type": "ExternalName", "externalName": "db.example"}])
 def test_nothing_is_sent_to_addresses_that_a_services_author_chose(spec: dict[str, Any]) -> None:
-    world = cluster(**spec)
+    world = client_and_service(**spec)
     assert world.why("Service", "web", client="shell").state != "fine"
     assert not world.agents.asked
 
 
 def test_a_ready_pod_that_does_not_listen_behind_its_service_is_not_called_healthy() -> None:
-    world = cluster()
+    world = client_and_service()
     world.agents.replies[ListSockets] = ON_LOOPBACK
     answer = world.why("Pod", "web-1")
     assert (answer.state, "only on localhost" in answer.cause) == ("wrong", True)
@@ -174,7 +155,7 @@ def test_a_node_reports_a_missing_kernel_feature_until_its_checks_pass() -> None
 
 
 def test_the_second_family_of_a_dual_stack_service_is_checked_too() -> None:
-    world = cluster(clusterIPs=["10.96.0.7", "fd00::7"], ipFamilies=["IPv4", "IPv6"])
+    world = client_and_service(clusterIPs=["10.96.0.7", "fd00::7"], ipFamilies=["IPv4", "IPv6"])
     assert "pod shell has no IPv6 address" in world.why("Service", "web", client="shell").answer
     for name, labels, ips in (("web-1", WEB, ("10.0.0.1", "fd00::1")), ("shell", {}, ("10.0.1.2", "fd00::2"))):
         world.put(pod(name, ready=True, labels=labels, status={"podIP": ips[0], "podIPs": [{"ip": ip} for ip in ips]}))
@@ -183,7 +164,7 @@ def test_the_second_family_of_a_dual_stack_service_is_checked_too() -> None:
 
 
 def test_a_dual_stack_service_whose_pods_lack_ipv6_is_reported_without_a_client() -> None:
-    world = cluster(clusterIPs=["10.96.0.7", "fd00::7"], ipFamilies=["IPv4", "IPv6"])
+    world = client_and_service(clusterIPs=["10.96.0.7", "fd00::7"], ipFamilies=["IPv4", "IPv6"])
     assert "is unreachable over IPv6 because pod web-1 has no IPv6 address" in world.why("Service", "web").answer
     world.put(
         pod(
@@ -198,7 +179,7 @@ def test_a_dual_stack_service_whose_pods_lack_ipv6_is_reported_without_a_client(
 
 @pytest.mark.parametrize(("block", "missing", "ip"), [("0.0.0.0/0", "IPv6", "fd00::7"), ("::/0", "IPv4", "10.96.0.7")])
 def test_an_ip_block_of_the_other_family_is_pointed_out(block: str, missing: str, ip: str) -> None:
-    world = cluster(clusterIP=ip, clusterIPs=[ip], ipFamilies=[missing])
+    world = client_and_service(clusterIP=ip, clusterIPs=[ip], ipFamilies=[missing])
     world.agents.replies[Resolve] = resolution(Lookup.RESOLVED, ip)
     for name, labels, ips in (("web-1", WEB, ("10.0.0.1", "fd00::1")), ("shell", {}, ("10.0.1.2", "fd00::2"))):
         world.put(pod(name, ready=True, labels=labels, status={"podIP": ips[0], "podIPs": [{"ip": ip} for ip in ips]}))

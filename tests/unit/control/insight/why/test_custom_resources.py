@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from tests.unit.control.api.customresources.test_serving import cluster, cron_tab, definition  # noqa: F401 - a fixture
+from tests.unit.control.api.customresources.conftest import cluster, cron_tab, definition  # noqa: F401 - a fixture
 
 ANYTHING = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 

@@ -8,9 +8,7 @@ from control.insight.why import overview
 from control.registry import REGISTRY
 from steersman.clock import rfc3339
 from steersman_common.inspections import ListSockets, MeasurePod, Socket, Sockets
-from tests.unit.control.insight.why.test_hazards import RUNNING, cluster
-from tests.unit.control.insight.why.test_services import service
-from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed, spec
+from tests.unit.control.insight.why.situations import OWNER, RUNNING, WEB, deployed, measured_application, service, spec
 from tests.unit.control.insight.why.world import START, World, crashed, node, pod, texts
 
 AGENT = "node:node-1"
@@ -148,13 +146,13 @@ def test_a_new_boot_id_explains_a_restart_and_is_no_problem():
     ],
 )
 def test_an_unused_port_or_service_is_a_note(settings):
-    world = cluster(service=settings)
+    world = measured_application(service=settings)
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 80),))
     assert (listing(world).state, world.why("Service", "web").severity) == ("fine", "info")
 
 
 def test_a_service_without_pods_is_an_alarm_once_a_program_needs_it():
-    world = cluster(service={"selector": {"role": "standby"}}, container={"args": ["--server=web:80"]})
+    world = measured_application(service={"selector": {"role": "standby"}}, container={"args": ["--server=web:80"]})
     assert world.why("Service", "web").severity == "critical"
 
 
@@ -211,6 +209,6 @@ def test_a_setting_that_cannot_reach_a_pod_is_not_suspected():
     ("line", "severity"), [("bad address 'db'", "warning"), ("error: 404", "info"), ("WARN bad address 'db'", "")]
 )
 def test_a_ready_pod_is_harmed_only_if_its_error_names_a_real_fault(line, severity):
-    world = cluster()
+    world = measured_application()
     world.logs["web"] = [line]
     assert world.why("Service", "web").severity == severity

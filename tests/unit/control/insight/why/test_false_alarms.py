@@ -6,28 +6,20 @@ from control.ingress import proxyservice
 from control.insight.why import overview
 from control.member import bootstrap
 from steersman_common.inspections import CountBackends, FindRoute
-from tests.unit.control.insight.why.test_urls import site, with_certificate
-from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
+from tests.unit.control.insight.why.situations import (
+    OWNED,
+    SECRET,
+    running,
+    site,
+    with_certificate,
+)
 from tests.unit.control.insight.why.world import World, node, pod
 
-OWNED = {"labels": WEB, "owner": {**OWNER, "name": "web-1", "uid": "uid-set"}}
 EXITED = {"state": {"terminated": {"exitCode": 255, "reason": "Error"}}}
-SECRET = "{apiVersion: v1, kind: Secret, metadata: {name: db}, data: {PASSWORD: %s}}"
 
 
 def severities(world):
     return [problem.severity for problem in overview.answer(world.view(), "", lambda: False).problems]
-
-
-def running(password="YQ==", **spec):
-    """A Deployment with one ready pod, which reads a Secret."""
-    world = World()
-    world.put(node())
-    world.put(SECRET % password)
-    deployed(world, replicas=1, **spec)
-    world.change("Deployment", "web", status={"readyReplicas": 1})
-    world.put(pod("web-1-a", ready=True, container={"envFrom": [{"secretRef": {"name": "db"}}]}, **OWNED))
-    return world
 
 
 @pytest.mark.parametrize(("count", "state"), [(1, "fine"), (None, "fine"), (0, "wrong")])

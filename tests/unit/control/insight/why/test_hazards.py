@@ -1,6 +1,6 @@
 """Things that run, but badly. `hazards.yaml` has a case for each rule, with these keys:
 
-given    how a healthy pod, Service and ConfigMap, all named web, differ: the arguments of `cluster`
+given    how a healthy pod, Service and ConfigMap, all named web, differ: the arguments of `measured_application`
 ask      the kind to ask about, by default Pod
 cause    a part of the expected cause
 change   a part of the expected patch, if one is offered
@@ -15,49 +15,30 @@ import yaml
 from control.insight.why import overview
 from control.insight.why.hazards import IGNORE
 from steersman._mergepatch import merge_patch
-from steersman.clock import rfc3339
-from steersman_common.inspections import CountBackends, MeasureNode, MeasurePod
+from steersman_common.inspections import CountBackends
 from tests.unit.control.insight.why import world as objects
-from tests.unit.control.insight.why.world import START, World, pod, texts
+from tests.unit.control.insight.why.situations import LABELS, RUNNING, measured_application
+from tests.unit.control.insight.why.world import pod, texts
 
 CASES = yaml.safe_load(Path(__file__).with_name("hazards.yaml").read_text())
-LABELS = {"app": "web", "release": "one"}
-RUNNING = {"state": {"running": {"startedAt": rfc3339(START)}}}
-
-
-def cluster(*, container=(), service=(), data=(), neighbour=(), load=(), node=(), lookups=(), flaps=0):
-    """`neighbour` has the labels of a pod on the second node."""
-    world = World()
-    world.put(objects.node())
-    world.put(objects.node("node-2"))
-    world.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}, "data": dict(data)})
-    volumes = [{"name": "files", "configMap": {"name": "web"}}]
-    for ready in [True, *[False, True] * flaps]:
-        world.put(pod("web", RUNNING, ready=ready, labels=LABELS, container=dict(container), volumes=volumes))
-    world.put(pod("neighbour", on="node-2", ready=True, labels=dict(neighbour)))
-    spec = {"selector": {"app": "web"}, "ports": [{"port": 80}], **dict(service)}
-    world.put({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "labels": LABELS}, "spec": spec})
-    measured = {"containers": {"c": dict(load)}, "failed_lookups": dict(lookups), "node": dict(node)}
-    world.agents.replies = {MeasurePod: measured, MeasureNode: dict(node)}
-    return world
 
 
 @pytest.mark.parametrize("rule", CASES)
 def test_a_rule_reports_its_case_unless_that_is_harmless_or_intended(rule):
     case = CASES[rule]
     kind = case.get("ask", "Pod")
-    name, world = "node-1" if kind == "Node" else "web", cluster(**case["given"])
+    name, world = "node-1" if kind == "Node" else "web", measured_application(**case["given"])
     answer = world.why(kind, name)
     assert case["cause"] in answer.cause
     assert case["change"] in answer.patch.changes[0] if "change" in case else answer.patch is None
     assert 0 < len(answer.fix.split()) <= 30
     world.change(kind, name, metadata={"annotations": {IGNORE: f"another, {rule}"}})
     assert not world.why(kind, name).severity
-    assert not cluster(**merge_patch(case["given"], case["unless"])).why(kind, name).severity
+    assert not measured_application(**merge_patch(case["given"], case["unless"])).why(kind, name).severity
 
 
 def test_the_list_has_failures_before_warnings_and_no_settings_that_are_often_intended() -> None:
-    world = cluster(**CASES["memory-stall"]["given"], **CASES["local-node-port"]["given"])
+    world = measured_application(**CASES["memory-stall"]["given"], **CASES["local-node-port"]["given"])
     world.put(pod("worker", objects.crashed(1)))
     problems = overview.answer(world.view(), "", lambda: False).problems
     assert [(problem.object.name, problem.severity) for problem in problems] == [
@@ -68,13 +49,13 @@ def test_the_list_has_failures_before_warnings_and_no_settings_that_are_often_in
 
 
 def test_an_answer_says_what_an_old_agent_cannot_measure() -> None:
-    world = cluster()
+    world = measured_application()
     world.agents.replies = {}
     assert "DNS lookups: not checked, because the agent is too old" in texts(world.why("Pod", "web"))
 
 
 def test_a_host_name_is_shown_only_to_those_who_could_read_it_in_the_pod() -> None:
-    world = cluster(lookups={"hunter2": 9})
+    world = measured_application(lookups={"hunter2": 9})
     world.agents.forbidden = {"pods/exec"}
     answer = world.why("Pod", "web")
     assert "keep failing" in answer.cause
@@ -90,7 +71,7 @@ def test_a_host_name_is_shown_only_to_those_who_could_read_it_in_the_pod() -> No
     ],
 )
 def test_a_silent_probe_is_not_blamed_for_a_missing_dns_name(lookups, subdomain, cause):
-    world = cluster(service={"clusterIP": "None"}, lookups=lookups)
+    world = measured_application(service={"clusterIP": "None"}, lookups=lookups)
     container = {"readinessProbe": {"exec": {"command": ["check"]}}}
     world.put(pod("web", RUNNING, labels=LABELS, container=container, subdomain=subdomain))
     world.event("Pod", "web", "Unhealthy", "Readiness probe failed: ", container="c")
@@ -110,7 +91,7 @@ def test_a_silent_probe_is_not_blamed_for_a_missing_dns_name(lookups, subdomain,
     ],
 )
 def test_a_service_is_said_to_route_only_if_a_node_confirms_it(selector, backends, problem):
-    world = cluster(service={"selector": selector})
+    world = measured_application(service={"selector": selector})
     metadata = {"name": "web", "labels": {"kubernetes.io/service-name": "web"}}
     endpoints = {"endpoints": [{"addresses": ["192.0.2.7"]}], "ports": [{"name": "http", "port": 80}]}
     world.put({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, **endpoints})

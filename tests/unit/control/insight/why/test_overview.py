@@ -10,8 +10,7 @@ from control.insight.why import overview
 from control.insight.why.source import StateSource
 from steersman.types import Event
 from steersman_common.inspections import ListSockets, Socket, Sockets
-from tests.unit.control.insight.why.test_services import service
-from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
+from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service
 from tests.unit.control.insight.why.world import World, crashed, node, pod, waiting
 
 SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}"

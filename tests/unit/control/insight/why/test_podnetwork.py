@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from steersman_common.checks.health import HOST_CHECK_FAILED
-from tests.unit.control.insight.why.test_services import service
-from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
+from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service
 from tests.unit.control.insight.why.world import World, node, pod
 
 PROBLEM = {

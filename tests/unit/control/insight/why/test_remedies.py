@@ -3,8 +3,7 @@
 import pytest
 
 from steersman_common.inspections import ListSockets, Socket, Sockets
-from tests.unit.control.insight.why.test_false_alarms import running
-from tests.unit.control.insight.why.test_hazards import RUNNING, cluster
+from tests.unit.control.insight.why.situations import RUNNING, measured_application, running
 from tests.unit.control.insight.why.world import World, node, pod
 
 SYSCTL = (
@@ -49,7 +48,7 @@ def test_the_taint_of_a_node_condition_is_not_removed():
     ],
 )
 def test_why_a_load_balancer_has_no_address(spec, event, cause, fix):
-    world = cluster(service={"type": "LoadBalancer", **spec})
+    world = measured_application(service={"type": "LoadBalancer", **spec})
     if event:
         world.event("Service", "web", *event)
     answer = world.why("Service", "web")

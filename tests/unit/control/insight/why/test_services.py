@@ -7,15 +7,8 @@ from typing import Any
 import pytest
 
 from steersman_common.inspections import ListSockets, Outcome, Socket, Sockets
+from tests.unit.control.insight.why.situations import WEB, service
 from tests.unit.control.insight.why.world import World, node, pod, texts, waiting
-
-WEB = {"app": "web"}
-
-
-def service(selector: dict[str, str] | None = None, target: int | str = 80, **spec: Any) -> dict[str, Any]:
-    ports = [{"port": 80, "targetPort": target, "protocol": "TCP"}]
-    body = {"ports": ports, "type": "ClusterIP", **({"selector": selector} if selector else {}), **spec}
-    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": body}
 
 
 def test_a_selector_that_no_pod_has_is_compared_with_the_nearest_pod() -> None:

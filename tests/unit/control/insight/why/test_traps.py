@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from steersman.clock import rfc3339
-from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
+from tests.unit.control.insight.why.situations import OWNER, WEB, deployed
 from tests.unit.control.insight.why.world import START, World, node, pod, texts
 
 Document = dict[str, Any]

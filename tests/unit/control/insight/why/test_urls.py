@@ -2,50 +2,18 @@
 
 from __future__ import annotations
 
-import datetime as dt
-from typing import Any
-
 import pytest
 from msgspec.structs import replace
 
 from control.insight import why
 from steersman.answers import Answer
-from steersman.types.proxy import Backend, Route
-from steersman_common.inspections import Certificate, FindRoute, Response, Routing, SendRequest, Url
-from tests.unit.control.insight.why.test_clients import cluster
+from steersman_common.inspections import FindRoute, Response, Routing, SendRequest, Url
+from tests.unit.control.insight.why.situations import DAY, ROUTING, site, with_certificate
 from tests.unit.control.insight.why.world import START, World, texts
-
-DAY = dt.timedelta(days=1)
-CERTIFICATE = Certificate("default/tls", True, True, ("*.example",), START - 2 * DAY, START + DAY)
-ROUTE = Route(name="ingress/default/shop", backends=(Backend(service="default/web", port="80"),))
-ROUTING = Routing(has_port=True, tls=True, certificate=CERTIFICATE, route=ROUTE)
-
-
-def site(**service: Any) -> World:
-    world = cluster(**service)
-    world.put("""
-        {apiVersion: v1, kind: Secret, metadata: {name: tls}}
-        ---
-        apiVersion: networking.k8s.io/v1
-        kind: Ingress
-        metadata: {name: shop}
-        spec:
-          tls: [{hosts: [shop.example], secretName: tls}]
-          rules:
-          - host: shop.example
-            http: {paths: [{path: /cart, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}]}
-        status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}
-    """)
-    world.agents.replies |= {FindRoute: ROUTING, SendRequest: Response(200)}
-    return world
 
 
 def ask(world: World, url: str = "https://shop.example/cart") -> Answer:
     return why.answer_url(world.view(), Url.parse(url), "default")
-
-
-def with_certificate(**changes: Any) -> Routing:
-    return replace(ROUTING, certificate=replace(CERTIFICATE, **changes))
 
 
 def test_success_names_the_rule_the_certificate_and_the_status() -> None:

@@ -2,39 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from steersman.clock import rfc3339
+from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, spec
 from tests.unit.control.insight.why.world import START, World, node, pod, texts, waiting
-
-WEB = {"app": "web"}
-OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
-
-
-def spec(image: str = "nginx", replicas: int = 2, **more: Any) -> dict[str, Any]:
-    template = {
-        "metadata": {"labels": WEB},
-        "spec": {"containers": [{"name": "c", "image": image}], "serviceAccountName": "robot"},
-    }
-    return {"replicas": replicas, "selector": {"matchLabels": WEB}, "template": template, **more}
-
-
-def deployed(world: World, image: str = "nginx", replicas: int = 2, **more: Any) -> str:
-    """A Deployment with its ReplicaSet; returns the uid of the latter."""
-    world.put(
-        {
-            "apiVersion": "apps/v1",
-            "kind": "Deployment",
-            "metadata": {"name": "web", "uid": "uid-web"},
-            "spec": spec(image, replicas, **more),
-        }
-    )
-    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}
-    metadata = {"name": "web-1", "uid": "uid-set", "ownerReferences": [owner]}
-    world.put({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": spec(image, replicas)})
-    return "uid-set"
 
 
 def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_template() -> None:

@@ -20,6 +20,7 @@ from control.store.interface import Cause, Delete, Put, Txn
 from control.store.mvcc import Mvcc
 from steersman.answers import Answer
 from steersman.clock import nanoseconds, rfc3339
+from tests.support import objects
 from tests.unit.control.insight.why.agents import Agents
 
 Document = dict[str, Any]
@@ -167,9 +168,6 @@ def pod(
     for `container`, `labels`, `owner` and `status`.
     """
     container = {"name": "c", "image": "nginx:1.27", **more.pop("container", {})}
-    metadata: Document = {"name": name, "labels": more.pop("labels", {})}
-    if owner := more.pop("owner", None):
-        metadata["ownerReferences"] = [{"controller": True, **owner}]
     status: Document = {"phase": "Running" if ready or (state or {}).get("state", {}).get("running") else "Pending"}
     if on:
         since = {"lastTransitionTime": rfc3339(START)}
@@ -177,10 +175,8 @@ def pod(
         running = {"state": {"running": {"startedAt": rfc3339(START)}}} if ready else {}
         status["containerStatuses"] = [{"name": "c", "ready": ready, "restartCount": 0, **running, **(state or {})}]
     status |= more.pop("status", {})
-    spec = {"containers": [container], "schedulerName": "default-scheduler", **more}
-    if on:
-        spec["nodeName"] = on
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}
+    more = {"labels": {}, "schedulerName": "default-scheduler", **more}
+    return objects.pod(name, node=on or None, container=container, status=status, **more)
 
 
 def waiting(reason: str, message: str = "") -> Document:

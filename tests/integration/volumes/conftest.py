@@ -1,0 +1,79 @@
+"""Small disks for volumes."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from node.host import mounts
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage
+from node.volumes.local import LocalPlugin
+from node.volumes.plugin import VolumeUse
+from steersman.types import Pod
+from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER
+
+MIB = 1 << 20
+
+
+class Disk:
+    """A folder for volumes, and a plug-in that serves them."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.notes = folder / "notes"
+        self.plugin = LocalPlugin(self.notes, folder / "mounts")
+        self.user = Pod.from_dict(
+            {"metadata": {"name": "db", "namespace": "default", "uid": "u"}, "spec": {"containers": []}}
+        )
+
+    def use(self, size: str, *, made: bool = True, path: str = "", **spec: Any) -> VolumeUse:
+        where = {"path": path or str(self.folder / "volumes" / "pvc-1")}
+        fields = {"local": where, "capacity": {"storage": size}, "persistentVolumeReclaimPolicy": "Delete", **spec}
+        annotations = {PROVISIONED_BY: PROVISIONER} if made else {}
+        volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1", "annotations": annotations}, "spec": fields})
+        return VolumeUse(self.user, "data", where, volume)
+
+    def copy_of(self, original: Path, name: str, size: str) -> PersistentVolume:
+        annotations = {PROVISIONED_BY: PROVISIONER, COPY_OF: str(original)}
+        spec = {"local": {"path": str(original.with_name(name))}, "capacity": {"storage": size}}
+        return PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
+
+
+@pytest.fixture
+def disk(tmp_path: Path) -> Iterator[Disk]:
+    yield Disk(tmp_path)
+    for place in mounts.mounts_below(tmp_path):
+        mounts.unmount(place)
+    for image in tmp_path.rglob("*.img"):
+        diskimage.detach(image)
+
+
+def free(place: Path) -> int:
+    found = os.statvfs(place)
+    return found.f_bavail * found.f_frsize
+
+
+def fill(path: Path) -> int:
+    """Write until nothing more fits; answers how much did."""
+    chunk, written = b"x" * MIB, 0
+    with path.open("wb", buffering=0) as file:
+        while written < 256 * MIB:
+            try:
+                written += file.write(chunk)
+            except OSError as error:
+                assert error.errno == errno.ENOSPC
+                break
+    return written
+
+
+def small_disk(disk: Disk, mebibytes: int) -> Path:
+    parent = disk.folder / "volumes"
+    parent.mkdir()
+    mounts.mount_tmpfs(parent, f"size={mebibytes}m")
+    return parent

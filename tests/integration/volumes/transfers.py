@@ -1,0 +1,64 @@
+"""An agent's side of volume transfers, and a client that sends prepared frames."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from pathlib import Path
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+from node.state.assignments import Assignments
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import provisioned
+from node.volumes.transfer.streams import VolumeStreams
+from steersman.v1 import streams_pb2 as pb
+from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+
+Frame, Start = pb.StreamFrame, pb.VolumesStart
+
+
+class Peer:
+    def __init__(self, frames: list[Frame]) -> None:
+        self.frames, self.sent, self.gone = frames, [], asyncio.Event()
+
+    async def send(self, frame: Frame) -> None:
+        self.sent.append(frame)
+
+    async def receive(self) -> Frame:
+        return self.frames.pop(0)
+
+
+class TransferHost:
+    def __init__(self, directory: Path) -> None:
+        self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
+        self.streams = VolumeStreams(
+            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), paths=set, keep_free=lambda _: 0)
+        )
+
+    def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
+        name = f"pvc-{number:08d}-0000-0000-0000-000000000000"
+        annotations = {PROVISIONED_BY: PROVISIONER} | ({SIZE: WATCHED} if watched else {})
+        claim = {"namespace": "shop", "name": f"data-{number}"}
+        spec = {"local": {"path": str(self.parent / name)}, "capacity": {"storage": "16Mi"}, "claimRef": claim, **spec}
+        return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
+
+    def mount(self, document: dict[str, Any]) -> Path:
+        return provisioned.prepare(PersistentVolume.from_dict(document), self.notes)
+
+    async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame) -> list[Frame]:
+        peer = Peer(list(frames))
+        await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()]), peer)
+        assert {path.suffix for path in self.parent.glob(".pvc-*")} <= {".json"}, "temporary volumes are deleted"
+        return peer.sent
+
+    async def export(self, document: dict[str, Any]) -> bytes:
+        frames = await self.call(Start.EXPORT, document)
+        assert frames[-1].HasField("exit"), frames[-1]
+        return b"".join(frame.stdout for frame in frames)
+
+    async def restore(self, document: dict[str, Any], archive: bytes, mode: Start.Mode = Start.IMPORT) -> str:
+        """Returns the refusal, or ""."""
+        end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
+        return (await self.call(mode, document, Frame(stdin=archive), end))[-1].refused.message
