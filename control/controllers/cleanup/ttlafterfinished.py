@@ -25,8 +25,10 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     """Delete the Job, pods first, when its TTL has expired."""
     job = view.job
     ttl = job.spec.ttl_seconds_after_finished
-    times = [c.last_transition_time for c in job.status.conditions if c.type in ("Complete", "Failed")]
-    if ttl is None or job.deleting or not job.status.finished or not times:
+    times = [
+        c.last_transition_time for c in job.status.conditions if c.type in ("Complete", "Failed") and c.status == "True"
+    ]
+    if ttl is None or job.deleting or not times:
         return NOTHING
     remaining_s = ttl - elapsed_s(times[0], now, view.steady_s)
     if remaining_s > 0:

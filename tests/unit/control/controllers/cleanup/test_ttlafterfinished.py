@@ -40,7 +40,7 @@ def test_a_false_condition_does_not_start_the_ttl(now: Any, complete: str) -> No
         {"type": "Complete", "status": complete, "lastTransitionTime": "2026-01-01T12:00:00Z"},
     ]
     spec = {"template": {}, "ttlSecondsAfterFinished": 60}
-    job = Job.from_dict(
+    document = msgspec.json.encode(
         {"metadata": {"name": "work", "resourceVersion": "7"}, "spec": spec, "status": {"conditions": conditions}}
     )
-    assert not reconcile(View(job), now).intents
+    assert not reconcile(View(Job.decode(document)), now).intents
