@@ -37,7 +37,9 @@ from control.insight.why import (
     hazards,
     ingresses,
     jobs,
+    mentions,
     nodes,
+    placement,
     pods,
     refusals,
     services,
@@ -89,7 +91,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     says whether that pod can reach the Service.
     """
     document = view.get(f"{resource.api_version}/{resource.kind}", namespace, name)
-    reference = ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
+    reference = graph.Key(resource, namespace, name).reference
     subject = f"{resource.kind} {name}"
     if document is None:
         state, absence = absent.examine(view, resource, namespace, name)
@@ -125,17 +127,15 @@ def answer_url(view: View, url: Url, namespace: str) -> Answer:
     resource = view.resource(f"{document['apiVersion']}/{document['kind']}" if document else urls.INGRESS)
     assert resource is not None
     metadata = document["metadata"] if document else {"namespace": namespace, "name": ""}
-    reference = ObjectReference(
-        api_version=resource.api_version, kind=resource.kind, namespace=metadata["namespace"], name=metadata["name"]
-    )
+    first, key = steps[0], graph.Key(resource, metadata["namespace"], metadata["name"])
     if document:
-        if steps[0].grade < Grade.FINE and steps[0].pod is None:
-            paths = ["metadata.annotations"] if steps[0].is_symptom or steps[0].undecided else []
-            paths.append("spec.tls" if steps[0].state == certificates.INVALID else "spec.rules")
-            fields = (Field(path, resource.kind, reference.name) for path in paths)
-            steps[0] = replace(steps[0], fields=(*steps[0].fields, *fields))
-        steps[0] = investigated(view, graph.Key(resource, reference.namespace, reference.name), steps[0])
-    return _answer(view, reference, str(url), steps, [str(url)])
+        if first.grade < Grade.FINE and first.pod is None:
+            fields = mentions.quoted_in(view, key, first.cause) or [Field("spec.rules", key.kind, key.name)]
+            if first.is_symptom or first.undecided:
+                fields = [Field("metadata.annotations", key.kind, key.name), *fields]
+            first = replace(first, fields=(*first.fields, *fields))
+        steps[0] = investigated(view, key, first)
+    return _answer(view, key.reference, str(url), steps, [str(url)])
 
 
 def explanations(view: View, key: graph.Key, document: Document, depth: int = 0) -> list[Explanation]:
@@ -183,7 +183,7 @@ def _examined(view: View, key: graph.Key, document: Document) -> Iterator[Findin
 
 def refused(view: View, resource: Resource, namespace: str, name: str, verb: str, message: str) -> Answer:
     """Explain why the API rejected a request with `message`. An empty message means that the request is allowed."""
-    reference = ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
+    reference = graph.Key(resource, namespace, name).reference
     target = f"{resource.plural}{f' {name}' if name else ''}{f' in namespace {namespace}' if namespace else ''}"
     if not message:
         return Answer(object=reference, state="fine", answer=f"You may {verb} {target}.", revision=view.revision)
@@ -224,8 +224,8 @@ def _examine(view: View, resource: Resource, document: Document) -> Iterator[Exp
 def _notes(view: View, resource: Resource, document: Document) -> Iterator[Finding]:
     """Yield background findings: why a pod is on its node, who created the object, and who last changed it."""
     metadata = document["metadata"]
-    if resource.kind == "Pod":
-        yield from pods.notes(view, types.Pod.from_dict(document))
+    if resource.kind == "Pod" and (choice := placement.chosen(view, document)):
+        yield choice
     writes = view.current_writes(resource, metadata.get("namespace", ""), metadata["name"])
     if writes and writes[-1].kv.create_revision == writes[-1].kv.mod_revision:
         creation = story.story(

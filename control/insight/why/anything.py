@@ -8,10 +8,9 @@ from dataclasses import replace
 from typing import Final
 
 from control.ingress.gateway.definitions import GROUP
-from control.insight.why import configuration, errors, graph, pods
+from control.insight.why import configuration, graph, mentions, pods
 from control.insight.why.explanation import (
     Explanation,
-    Field,
     Grade,
     as_clause,
     conditions_of,
@@ -82,10 +81,8 @@ def _reported(view: View, key: graph.Key, condition: Document) -> Explanation:
     """Quote what a controller reports, with the fields whose values it mentions."""
     reason, settings = str(condition.get("reason") or ""), graph.settings(view, key)
     message = str(condition.get("message") or reason or "the condition has no message")
-    said = errors.words(message)
-    paths = [path for path, value in settings.items() if isinstance(value, str | int) and str(value) in said]
     remedy = "fix that, or read the log of the controller that reports it"
-    failure = wrong("", as_clause(message), remedy, *(Field(path, key.kind, key.name) for path in paths[:3]))
+    failure = wrong("", as_clause(message), remedy, *mentions.quoted_in(view, key, message))
     failure = replace(failure, is_symptom=not condition.get("message"))
     if (
         any(word in reason.lower() for word in FAILED_WORDS)

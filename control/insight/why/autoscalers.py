@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from control.insight.why import pods
-from control.insight.why.explanation import Explanation, Grade, label, note, wrong
+from control.insight.why.explanation import Explanation, Grade, label, note, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -42,7 +42,7 @@ def _decision(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
                 if name not in container.resources.requests:
                     cause = f"container {container.name} has no {name} request, so its utilization cannot be computed"
                     return wrong("cannot scale", cause, Fix("set resources.requests", label(target.kind, target.name)))
-        return Explanation(grade=Grade.WAITING, state="cannot scale", cause=active.message)
+        return waiting("cannot scale", active.message)
     if active is not None and active.status == "False":
         return wrong(
             "cannot scale", active.message, "fix that. Custom metrics need Prometheus (docs/operating/monitoring.md)"
@@ -53,5 +53,5 @@ def _decision(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
             cause = f"the metrics call for more pods, but its maxReplicas is {spec.max_replicas}"
         return Explanation(grade=Grade.PAST, state=state, cause=cause)
     if able is not None and able.reason in ("ScaleDownStabilized", "ScaleUpStabilized", "BackoffBoth"):
-        return Explanation(grade=Grade.WAITING, state=state, cause=able.message)
+        return waiting(state, able.message)
     return Explanation(grade=Grade.FINE, state=state, cause="this number brings the metrics closest to their targets")

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import capacity, trashed
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, symptom, warnings, wrong
+from control.insight.why import capacity, errors, missing, trashed
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, symptom, waiting, warnings, wrong
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
@@ -15,7 +15,7 @@ from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, node_of
-from steersman_common.references import claim_names
+from steersman_common.references import claim_name, claim_names
 from steersman_common.volumedata import RESTORING
 
 STATE: Final = "is not bound"
@@ -28,14 +28,13 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
         claim = view.get(PersistentVolumeClaim, namespace, name)
         if claim is None:
             if view.is_missing(PersistentVolumeClaim, namespace, name):
-                existing_names = [other.name for other in view.list(PersistentVolumeClaim, namespace)]
-                hint = f" (existing claims: {listed(existing_names)})" if existing_names else ""
-                return wrong(
-                    STATE,
-                    f"PersistentVolumeClaim {name} does not exist in namespace {namespace}{hint}",
-                    trashed.how_to_restore(view, namespace, name, CREATE) or CREATE,
-                )
+                remedy = trashed.how_to_restore(view, namespace, name, CREATE) or CREATE
+                return wrong(STATE, missing.absence(view, "PersistentVolumeClaim", namespace, name), remedy)
             continue
+        if claim.deleting:
+            return wrong(
+                STATE, f"PersistentVolumeClaim {name} is being deleted", "wait until it is gone, and ask again"
+            )
         problem = next((result for result in _binding(view, claim) if result.grade < Grade.PAST), None)
         if problem is not None:
             return replace(problem, origin=label(claim.KIND, name))
@@ -156,8 +155,15 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
 
 def needs(claim: str) -> tuple[Field, ...]:
     """The fields that decide which volume a claim gets."""
-    names = ("dataSource", "selector", "resources", "accessModes", "volumeMode", "storageClassName")
+    names = ("dataSource", "selector", "volumeMode", "accessModes", "resources", "storageClassName")
     return tuple(Field(f"spec.{name}", PersistentVolumeClaim.KIND, claim) for name in names)
+
+
+def volumes_in(pod: Pod, message: str) -> Iterator[Field]:
+    """Yield the settings of the volumes that a node's error names."""
+    for volume in pod.spec.volumes:
+        if {"volume", volume.name} <= errors.words(message):
+            yield from needs(name) if (name := claim_name(pod.name, volume)) else [Field(f"volumes[{volume.name}]")]
 
 
 def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
@@ -175,7 +181,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     if storage_class is not None and storage_class.volume_binding_mode == WAIT and not is_used:
         cause = f"{subject} waits for its first consumer, and no pod uses it yet"
         remedy = "this is normal: create a pod that uses the claim"
-        return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy=remedy)
+        return waiting(STATE, cause, remedy)
     if is_static:
         cause = f"no available PersistentVolume matches {subject}, and no provisioner creates one"
         return wrong(STATE, cause, "create a matching volume, or use a StorageClass with a provisioner")
@@ -231,14 +237,11 @@ def examine_volume(_view: View, volume: PersistentVolume) -> Iterator[Explanatio
     claim = f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else ""
     match volume.status.phase:
         case "Released":
-            yield Explanation(
-                grade=Grade.WAITING,
-                state="is retained with its data",
-                cause=(
-                    f"its claim {claim} was deleted and its reclaim policy is "
-                    f"{volume.spec.persistent_volume_reclaim_policy}"
-                ),
-                remedy="delete it, or remove spec.claimRef so that another claim can bind to it",
+            yield waiting(
+                "is retained with its data",
+                f"its claim {claim} was deleted and its reclaim policy is "
+                f"{volume.spec.persistent_volume_reclaim_policy}",
+                "delete it, or remove spec.claimRef so that another claim can bind to it",
             )
         case "Bound":
             yield Explanation(grade=Grade.FINE, state=f"is bound to claim {claim}")

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
-from control.insight.why.explanation import Explanation, Field, Grade, listed, wrong
+from control.insight.why.explanation import Explanation, Field, Grade, listed, note, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.listeners import target_port
 from control.insight.why.view import View
@@ -16,6 +17,7 @@ from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
 from steersman_common import ingressproxy
 from steersman_common import networkpolicies as rules
+from steersman_common.ipfamilies import family_of
 
 UNREACHABLE = "is unreachable"
 
@@ -32,22 +34,14 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
             continue
         names = listed(policy.key.partition("/")[2] for policy in policies)
         if not allowing_rules:
-            yield Explanation(
-                grade=Grade.WRONG,
-                state=UNREACHABLE,
-                cause=f"NetworkPolicy {names} blocks all traffic to port {number} of its pods",
-                remedy="allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it",
-                if_needed=True,
-                fields=tuple(field for policy in policies for field in _fields(policy, rules.INGRESS, "ports")),
-            )
+            cause = f"NetworkPolicy {names} blocks all traffic to port {number} of its pods"
+            remedy = "allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it"
+            fields = (field for policy in policies for field in _fields(policy, rules.INGRESS, "ports"))
+            yield replace(wrong(UNREACHABLE, cause, remedy, *fields), if_needed=True)
         elif all(rule.peers is not None for rule in allowing_rules):
-            yield Explanation(
-                grade=Grade.PAST,
-                state="is reachable only for some clients",
-                cause=f"NetworkPolicy {names} limits who may reach port {number} of its pods",
-                remedy="check a specific client with --from pod/NAME",
-                fields=tuple(_fields(policies[0], rules.INGRESS, "from")[:-1]),
-            )
+            cause = f"NetworkPolicy {names} limits who may reach port {number} of its pods"
+            limited = note("is reachable only for some clients", cause, "check a specific client with --from pod/NAME")
+            yield replace(limited, grade=Grade.PAST, fields=tuple(_fields(policies[0], rules.INGRESS, "from")[:-1]))
 
 
 def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Explanation]:
@@ -110,7 +104,15 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
     fields = _fields(policy, decision.direction, peers if is_open else "ports")
     if is_open and peer.namespace == namespace:
         wanted = {key: value for group in policy.groups for key, value in group.pods.equalities().items()}
-        fields[-1:] = Field.labels("Pod", peer.name, wanted)
+        fields[-1:] = [Field("spec.hostNetwork", "Pod", peer.name), *Field.labels(peer, wanted)]
+    blocks = [
+        peer.cidr
+        for rule in policy.rules[decision.direction]
+        for peer in rule.peers or ()
+        if isinstance(peer, rules.Block)
+    ]
+    if blocks and not (family := family_of(server.status.pod_ip)).select(blocks):
+        cause += f", and its ipBlocks have no {family.name} range"
     denial = Explanation(
         grade=Grade.WRONG,
         state=UNREACHABLE,

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from control.insight.why import capacity, devices, errors, listeners, missing, probes, spelling, timeline
+from control.insight.why import capacity, claims, devices, errors, listeners, missing, probes, spelling, timeline
 from control.insight.why.explanation import Explanation, Field, Grade, finding_of, note, several, symptom, wrong
 from control.insight.why.fixes import Fix, Reason, advise, fix_container, reworded
 from control.insight.why.pulls import pull_advice
@@ -30,7 +30,7 @@ PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
-DISK_ERROR: Final = re.compile("space|full|ENOSPC|read-only|quota", re.IGNORECASE)
+DISK_ERROR: Final = re.compile(r"\b(?:space|full|ENOSPC|read-only file|quota)\b", re.IGNORECASE)
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
 REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
@@ -206,12 +206,17 @@ class _Container:
         elif absent := missing.of_pod(self.view, self.pod, self.workload, message):
             return absent.behind("cannot start", quote)
         else:
-            cause, fix = (
-                f"{self.title} can't be started: {_runtime_error(message) or reason}",
-                Fix("fix that error", self.workload),
-            )
-            return replace(wrong("cannot start", cause, fix), error=message, findings=(quote,))
+            return self._start_error(message or reason).behind("cannot start", quote)
         return wrong("", cause, remedy, *fields).behind("cannot start", quote, *self._recent_warnings(2))
+
+    def _start_error(self, message: str) -> Explanation:
+        """Quote the runtime, with the settings that it has tried to apply."""
+        error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
+        paths = (
+            ("command", "args", "image") if "exec" in error else ("workingDir", "securityContext", "resources.limits")
+        )
+        fields = list(claims.volumes_in(self.pod, error)) or self._fields(*paths)
+        return replace(wrong("", f"{self.title} can't be started: {error}", fix, *fields), error=error, log=self.log)
 
     def _pull_failure(self, message: str) -> Reason:
         """Explain a failed pull. Without the node's cause, which version 0.4 does not give, quote its message."""
@@ -279,9 +284,7 @@ class _Container:
         if hook := next((event for event in self.events[-5:] if event.reason == "FailedPostStartHook"), None):
             return wrong("", hook.message, Fix("change the hook", self.workload), *self._fields("lifecycle.postStart"))
         if ended.reason == "StartError":
-            error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
-            fields = command if "exec" in error else self._fields("resources.limits", "workingDir", "securityContext")
-            return replace(wrong("", f"{self.title} can't be started: {error}", fix, *fields), error=error)
+            return self._start_error(message)
         observed = f"{self.title} " + (
             f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
         )

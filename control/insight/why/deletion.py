@@ -20,6 +20,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Node, Pod
 from steersman_common.references import claim_names
+from steersman_common.savedobjects import controller_of
 
 # The cause and the remedy for each built-in finalizer.
 KNOWN_FINALIZERS: Final = {
@@ -36,19 +37,15 @@ KNOWN_FINALIZERS: Final = {
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
     """Explain an object's deletion. `writes` is its history, newest first, starting with its removal."""
     write = deletion_request(writes)
-    last_version: Document = msgspec.json.decode(next((past.kv.value for past in writes if past.kv.value), b"{}"))
+    last_version: Document = msgspec.json.decode(
+        next((past.kv.value for past in writes if past.kv.value), b'{"metadata":{}}')
+    )
     finding = story(view, resource, namespace, name, write.kv.mod_revision)
     age, cause = view.age(write.time), ""
-    disruption = next(
-        (
-            condition
-            for condition in conditions_of(last_version.get("status"))
-            if condition.get("type") == "DisruptionTarget"
-        ),
-        None,
-    )
+    conditions = conditions_of(last_version.get("status"))
+    disruption = next((entry for entry in conditions if entry.get("type") == "DisruptionTarget"), None)
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
-        cause = DISRUPTIONS[disruption["reason"]]
+        cause = _preemption(view, write, namespace) or DISRUPTIONS[disruption["reason"]]
     root_cause = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
     if not cause and root_cause is not None and root_cause is not finding:
@@ -56,7 +53,7 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     remedy: Remedy = ""
     if successor := _successor(view, resource, namespace, last_version, write.time):
         remedy = f"{successor} replaced it"
-    elif is_person(write.cause.actor) and not _is_owned(last_version):
+    elif is_person(write.cause.actor) and not controller_of(last_version):
         remedy = advise("restore it", "steer undo {}", write.kv.mod_revision)
     findings = [finding] if finding is not None else []
     if disruption is not None:
@@ -64,23 +61,22 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     return Explanation(grade=Grade.PAST, state=state, cause=cause, remedy=remedy, findings=tuple(findings))
 
 
-def _is_owned(last_version: Document) -> bool:
-    return any(ref.get("controller") for ref in last_version.get("metadata", {}).get("ownerReferences") or ())
+def _preemption(view: View, deletion: PastWrite, namespace: str) -> str:
+    """Name the pod for which the scheduler deleted another, if the caller may see it."""
+    trigger = view.written(deletion.cause.revision) if deletion.cause.actor == "scheduler" else None
+    for _, *place in filter(None, map(view.resolve_key, trigger.keys if trigger else ())):
+        if pod := view.get(Pod, *place):
+            name = pod.name if pod.namespace == namespace else pod.key
+            return f"it was preempted by pod {name}, which has the higher priority {pod.spec.priority}"
+    return ""
 
 
 def _successor(view: View, resource: Resource, namespace: str, last_version: Document, removed: dt.datetime) -> str:
     """Name the newest object that the same controller has created since `removed`, or return ""."""
-    owners = last_version.get("metadata", {}).get("ownerReferences") or ()
-    owner = next((ref["uid"] for ref in owners if ref.get("controller")), None)
-    if owner is None:
-        return ""
-    since = rfc3339(removed)
-    others = [
-        obj["metadata"]
-        for obj in view.list(f"{resource.api_version}/{resource.kind}", namespace)
-        if any(ref["uid"] == owner for ref in obj["metadata"].get("ownerReferences") or ())
-        and obj["metadata"]["creationTimestamp"] >= since
-    ]
+    owner = controller_of(last_version)
+    siblings = view.list(f"{resource.api_version}/{resource.kind}", namespace) if owner else []
+    others = [obj["metadata"] for obj in siblings if controller_of(obj) == owner]
+    others = [metadata for metadata in others if metadata["creationTimestamp"] >= rfc3339(removed)]
     newest = max(others, key=lambda metadata: str(metadata["creationTimestamp"]), default=None)
     return f"{resource.kind} {newest['name']}" if newest is not None else ""
 

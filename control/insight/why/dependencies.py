@@ -13,10 +13,10 @@ from control.insight.why import (
     errors,
     graph,
     mentions,
+    missing,
     permissions,
     pods,
     services,
-    spelling,
 )
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, wrong
 from control.insight.why.fixes import Fix, fix_spec, in_namespace
@@ -168,10 +168,5 @@ def _unresolved(view: View, pod: Pod, host: str) -> Explanation | None:
         return wrong("", cause, fix, Field("dnsPolicy", if_unset=True), Field("hostNetwork"))
     if place is None or not view.is_missing(Service, *place):
         return None
-    namespace, name = place
-    cause, remedy = f"Service {name} does not exist in namespace {namespace}", "create it, or fix the host name"
-    if similar := [other.name for other in view.list(Service, namespace) if spelling.is_similar(name, other.name)]:
-        remedy = f"change the host name to {similar[0]}, or create the Service"
-    elif others := [other.namespace for other in view.list(Service) if other.name == name]:
-        cause, remedy = f"{cause}, only in {listed(others)}", f"use {name}.{others[0]} as the host name"
-    return replace(wrong("", cause, remedy), error=f"'{host}'")
+    remedy = "create it, or fix the host name. A Service in another namespace is NAME.NAMESPACE"
+    return replace(wrong("", missing.absence(view, "Service", *place), remedy), error=f"'{host}'")

@@ -38,17 +38,14 @@ from steersman.types import Pod, Service
 from steersman_common.changes import Change, changes
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
-MAX_SETTINGS: Final = 6  # named in a cause
+MAX_SETTINGS: Final = 4  # named in a cause; a longer list would point at nothing
 MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
 
 def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) -> Explanation:
     """Add the best evidence to a problem's cause, and the rest to its findings."""
-    if (
-        problem.is_symptom
-        and not problem.pod
-        and (idle := workloads.without_pods(view, subject.namespace, problem.origin))
-    ):
+    never_ran = not problem.pod.spec.node_name if problem.pod else problem.is_symptom
+    if never_ran and (idle := workloads.of_target(view, subject.namespace, problem.origin)):
         subject, reason = idle
         problem = replace(reason, grade=problem.grade, state=problem.state, origin=problem.origin)
     if not (problem.is_symptom and (pod := problem.pod or _pod_behind(view, subject))):
@@ -89,9 +86,9 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
         edit = suspects.likely[0]
         clauses.append(f"{view.age(edit.write.time)} ago, {edit.finding().text}")
         if not problem.is_symptom and edit.differences:  # the change names the field
-            settings = []
-    is_decided = len(settings) == 1 and settings[0].path.endswith(mentions.DECISIVE) and not faults
-    if is_decided and problem.is_symptom and problem.grade is Grade.WRONG and problem.log:
+            settings = [place for place in settings if place.key != edit.key]
+    is_only_suspect = problem.is_symptom and problem.grade is Grade.WRONG and len(settings) == 1 and not faults
+    if is_only_suspect and pod and mentions.is_confirmed(view, pod, settings[0].path, problem.error):
         target = label(settings[0].key.resource.kind, settings[0].key.name)
         problem = replace(problem, is_symptom=False, remedy=Fix("change that setting, or adapt the program", target))
     replica, differences = _working_replica(view, pod) if pod is not None else (None, [])
@@ -99,10 +96,10 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
     if replica is not None and differences:
         findings.append(Finding(text=f"pod {replica.name} works, and this pod differs in {story.summary(differences)}"))
         clauses += [findings[-1].text] if problem.is_symptom and not suspects.likely else []
-    observed = problem.cause + (f" (see {places.described(settings, container)})" if settings else "")
+    parts = (*clauses, problem.cause) if problem.is_symptom else (problem.cause, *clauses)
     return replace(
         problem,
-        cause="; ".join(filter(None, (*clauses, observed) if problem.is_symptom else (observed, *clauses))),
+        cause="; ".join(filter(None, parts)) + (f" (see {places.described(settings, container)})" if settings else ""),
         remedy=_remedy(view, problem, suspects.likely, faults, replica),
         findings=(*findings, *problem.findings),
     )

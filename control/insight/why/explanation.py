@@ -42,9 +42,10 @@ class Field(NamedTuple):
         return cls(f"{'containers' if container in pod.spec.containers else 'initContainers'}[{container.name}].{path}")
 
     @classmethod
-    def labels(cls, kind: str, name: str, selector: Mapping[str, str]) -> list[Field]:
-        """The labels of an object that a selector asks for."""
-        return [cls(path, kind, name, if_unset=True) for path, _ in walk(selector, "metadata.labels")]
+    def labels(cls, obj: KubeObject, selector: Mapping[str, str]) -> list[Field]:
+        """The labels of an object that do not match a selector."""
+        unmatched = {key: value for key, value in selector.items() if obj.metadata.labels.get(key) != value}
+        return [cls(path, obj.KIND, obj.name, if_unset=True) for path, _ in walk(unmatched, "metadata.labels")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +94,11 @@ def wrong(state: str, cause: str, remedy: Remedy = "", *fields: Field) -> Explan
 def symptom(state: str, observed: str, remedy: Remedy, *fields: Field, error: str = "") -> Explanation:
     """Observed harm, whose cause is not known."""
     return replace(wrong(state, observed, remedy, *fields), is_symptom=True, error=error)
+
+
+def waiting(state: str, cause: str, remedy: Remedy = "", *fields: Field) -> Explanation:
+    """Something that is in progress, or may resolve itself."""
+    return Explanation(grade=Grade.WAITING, state=state, cause=cause, remedy=remedy, fields=fields)
 
 
 def note(state: str, cause: str, remedy: Remedy = "", *fields: Field) -> Explanation:

@@ -9,7 +9,7 @@ from control.ingress.gateway.addresses import SHARED_ADDRESS
 from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.insight.why import requests, services
-from control.insight.why.explanation import Explanation, Grade, conditions_of, note, wrong
+from control.insight.why.explanation import Explanation, conditions_of, note, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.view import View
 from steersman._document import Document
@@ -91,12 +91,7 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
             yield wrong("is not served", cause, Fix("create it, or fix parentRefs", target, namespace=namespace))
     if not parents:
         cause = "no controller has accepted it"
-        yield Explanation(
-            grade=Grade.WAITING,
-            state="is not served",
-            cause=cause,
-            remedy="check its parentRefs, and their gatewayClassName",
-        )
+        yield waiting("is not served", cause, "check its parentRefs, and their gatewayClassName")
 
 
 def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanation]:

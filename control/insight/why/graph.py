@@ -15,6 +15,8 @@ from control.insight.why.view import View, per_view
 from control.registry import Resource
 from control.store.interface import Cause
 from steersman._document import Document
+from steersman.types import KubeObject
+from steersman.types.core import ObjectReference
 from steersman_common.changes import walk
 from steersman_common.savedobjects import controller_of, core_kind, owner_uids
 
@@ -45,6 +47,11 @@ class Key(NamedTuple):
     @property
     def kind(self) -> str:
         return f"{self.resource.api_version}/{self.resource.kind}"
+
+    @property
+    def reference(self) -> ObjectReference:
+        resource, namespace, name = self
+        return ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
 
 
 class Use(NamedTuple):
@@ -175,6 +182,10 @@ def _services(view: View, namespace: str) -> dict[str, Key]:
 def is_program_input(path: str) -> bool:
     """Whether a field's value is passed to a program, as a variable, an argument or a file."""
     return bool(_PROGRAM_INPUT.search(path))
+
+
+def is_controlled_by(obj: KubeObject, *owners: KubeObject) -> bool:
+    return obj.metadata.controller is not None and obj.metadata.controller.uid in (owner.uid for owner in owners)
 
 
 def owned(view: View, owner: Key) -> list[Key]:

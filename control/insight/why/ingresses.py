@@ -21,7 +21,7 @@ from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman_common import nodebalancer
 from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points
-from steersman_common.inspections import Url
+from steersman_common.inspections import Certificate, Url
 
 UNREACHABLE: Final = "is unreachable"
 INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"
@@ -56,15 +56,9 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
             continue  # `certificates.examine` explains it
         yield from certificates.overdue(view, namespace, secret)
         if view.is_missing("Secret", namespace, secret):
-            yield Explanation(
-                grade=Grade.WRONG,
-                state="has no TLS certificate",
-                cause=f"Secret {secret} does not exist in namespace {namespace}",
-                remedy=advise(
-                    "create it", "steer create secret tls {} --cert FILE --key FILE", secret, namespace=namespace
-                ),
-                findings=(Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself"),),
-            )
+            absent = Certificate(secret=f"{namespace}/{secret}")
+            guide = Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself")
+            yield certificates.presented(view, absent, "", namespace).behind("has no TLS certificate", guide)
     proxies_namespace, proxies_name = nodebalancer.PROXY_SERVICE.split("/")
     proxies = view.get(Service, proxies_namespace, proxies_name)
     if (
@@ -111,13 +105,9 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
         return
     secret = view.get("Secret", namespace, name)
     if view.is_missing("Secret", namespace, name):
-        yield wrong(
-            "answers 503",
-            f"Secret {name}, which its annotation auth-secret names, does not exist in namespace {namespace}",
-            advise(
-                "create it", "steer create secret generic {} --from-file auth=HTPASSWD_FILE", name, namespace=namespace
-            ),
-        )
+        template = "steer create secret generic {} --from-file auth=HTPASSWD_FILE"
+        cause = f"Secret {name}, which its annotation auth-secret names, does not exist in namespace {namespace}"
+        yield wrong("answers 503", cause, advise("create it", template, name, namespace=namespace))
     elif secret and annotations.get(f"{PREFIX}auth-secret-type") != "auth-map" and "auth" not in secret.get("data", {}):
         yield wrong(
             "refuses every password",

@@ -21,6 +21,7 @@ from control.insight.why.explanation import (
     note,
     several,
     symptom,
+    waiting,
     warnings,
     wrong,
 )
@@ -53,24 +54,11 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         finding = Finding(text=f"{failed.reason}: {failed.message}", time=failed.last_transition_time)
         failed_state = f"failed with {several(status.failed, 'failed pod')}"
         if failed.reason == "DeadlineExceeded":
-            yield Explanation(
-                grade=Grade.WRONG,
-                state=failed_state if status.failed else "was terminated",
-                cause=f"it did not complete within {job.spec.active_deadline_seconds} s (activeDeadlineSeconds)",
-                remedy="recreate the Job with a longer deadline, or make it faster",
-                findings=(finding,),
-            )
-        elif problem is not None:
-            yield problem.behind(failed_state, finding)
-        else:
-            yield Explanation(
-                grade=Grade.WRONG,
-                state=failed_state,
-                cause=failed.message,
-                is_symptom=True,
-                remedy=advise("read its events", "steer describe job {}", job.name, namespace=job.namespace),
-                findings=(finding,),
-            )
+            cause = f"it did not complete within {job.spec.active_deadline_seconds} s (activeDeadlineSeconds)"
+            problem = wrong("", cause, "recreate the Job with a longer deadline, or make it faster")
+        remedy = advise("read its events", "steer describe job {}", job.name, namespace=job.namespace)
+        problem = problem or symptom("", failed.message, remedy)
+        yield problem.behind(failed_state if status.failed else "was terminated", finding)
         return
     if job.spec.suspend:
         yield _suspended(job, "is not running")
@@ -84,20 +72,8 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
     elif problem is not None:
         is_retried = problem.pod is not None and problem.pod.finished and any(pod.ready for pod in job_pods)
         yield replace(problem, state=state, grade=Grade.WAITING if is_retried else problem.grade)
-    elif outliving := next(filter(None, (_outliving_container(pod) for pod in job_pods)), None):
-        yield outliving.behind(state)
     else:
-        since = view.age(status.start_time or job.metadata.creation_timestamp)
-        yield Explanation(
-            grade=Grade.WAITING,
-            state=state,
-            cause=f"it is still running, with {several(status.active, 'active pod')}, after {since}",
-            is_symptom=True,
-            fields=(
-                Field("spec.completions", job.KIND, job.name),
-                *(Field.of(pod, pod.spec.containers[0], path) for pod in job_pods[:1] for path in ("command", "args")),
-            ),
-        )
+        yield _still_running(view, job, job_pods).behind(state)
 
 
 def _suspended(job: Job | CronJob, state: str) -> Explanation:
@@ -113,18 +89,17 @@ def _is_partly_done(pod: Pod) -> bool:
     return 0 < done < len(states) == done + sum(state.running is not None for state in states)
 
 
-def _outliving_container(pod: Pod) -> Explanation | None:
-    """Explain a container, usually a sidecar, that keeps a Job's pod running."""
-    if not _is_partly_done(pod):
-        return None
-    statuses = pod.status.container_statuses
-    running = listed(status.name for status in statuses if status.state.running is not None)
-    done = [status.name for status in statuses if status.state.terminated]
-    return Explanation(
-        grade=Grade.WAITING,
-        state="",
-        cause=f"container {running} is still running, although container {listed(done)} has finished",
-        remedy=f"if {running} is a sidecar, move it to initContainers with restartPolicy: Always",
+def _still_running(view: View, job: Job, job_pods: Sequence[Pod]) -> Explanation:
+    """Name the containers that a Job waits for. Whether they make progress is not known."""
+    statuses = (status for pod in job_pods for status in pod.status.container_statuses)
+    running = sorted({status.name for status in statuses if status.state.running is not None})
+    age = view.age(job.status.start_time or job.metadata.creation_timestamp)
+    observed = f"{f'container {listed(running)}' if running else 'it'} is still running after {age}"
+    remedy = "if it is a sidecar, move it to initContainers with restartPolicy: Always"
+    fields = [Field(f"containers[{name}].{path}") for name in running for path in ("command", "args")]
+    fields += [Field("spec.completions", job.KIND, job.name)] if job.status.succeeded else []
+    return replace(
+        waiting("", observed, remedy if any(map(_is_partly_done, job_pods)) else "", *fields), is_symptom=True
     )
 
 
@@ -144,7 +119,7 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
         return
     next_run = f"next run at {rfc3339(next_time)}"
     due = Finding(text=f"schedule {spec.schedule} ({spec.time_zone or 'UTC'}): {next_run}")
-    jobs = [job for job in view.list(Job, cron_job.namespace) if _is_owned_by(job, cron_job)]
+    jobs = [job for job in view.list(Job, cron_job.namespace) if graph.is_controlled_by(job, cron_job)]
     # A Job that has just started says nothing yet, so the one before it counts until a Job succeeds.
     for position, job in enumerate(sorted(jobs, key=lambda job: job.metadata.creation_timestamp, reverse=True)[:3]):
         if (problem := next(examine(view, job))).grade is Grade.FINE:
@@ -195,8 +170,3 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
         return wrong("", cause, fix_spec("remove or raise that deadline", cron_job, startingDeadlineSeconds=None))
     observed = "it is not suspended, has no starting deadline, and no Job is running or was rejected"
     return symptom("", observed, advise("check the control plane", "steer cluster status"))
-
-
-def _is_owned_by(job: Job, cron_job: CronJob) -> bool:
-    owner = job.metadata.controller
-    return owner is not None and owner.uid == cron_job.uid

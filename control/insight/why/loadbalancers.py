@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.controllers.network.loadbalancer import is_managed
-from control.insight.why.explanation import Explanation, as_clause, listed, wrong
-from control.insight.why.fixes import Reason, Remedy, fix_spec
+from control.insight.why.explanation import Explanation, as_clause, listed, symptom, wrong
+from control.insight.why.fixes import Remedy, fix_spec
 from control.insight.why.view import View
 from steersman.types import Service
 from steersman_common import nodebalancer
@@ -25,8 +25,7 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
             "free the port or choose another one" if on_nodes.reason == nodebalancer.PORT_CONFLICT else "",
         )
     elif not has_address:
-        cause, remedy = _no_address(view, service)
-        yield wrong("has no external IP yet", cause, remedy)
+        yield _no_address(view, service).behind("has no external IP yet")
     elif on_nodes is None and is_managed(service):
         for entry in service.status.load_balancer.ingress:
             if refused := set(service.spec.ports) - held_ports(service, entry.ip):
@@ -38,10 +37,10 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
                 )
 
 
-def _no_address(view: View, service: Service) -> Reason:
+def _no_address(view: View, service: Service) -> Explanation:
     if not is_managed(service):
         cause = f"no controller of its loadBalancerClass {service.spec.load_balancer_class} has assigned one"
-        return cause, "check that the controller is running, or recreate the Service without the class"
+        return wrong("", cause, "check that the controller is running, or recreate the Service without the class")
     cause = "no load balancer address could be assigned to it"
     remedy: Remedy = "use another port, or extend --load-balancer-addresses (docs/operating/network.md)"
     annotated = requested_addresses(service.metadata.annotations)
@@ -50,5 +49,5 @@ def _no_address(view: View, service: Service) -> Reason:
         remedy = fix_spec("request another address or none, or extend --load-balancer-addresses", service)
     for event in reversed(view.events(service.uid, service.namespace)):  # only the leader knows the pool
         if event.reason in ("AllocationFailed", "NoLoadBalancerAddresses"):
-            return as_clause(event.message), remedy
-    return cause, remedy
+            return wrong("", as_clause(event.message), remedy)
+    return symptom("", cause, remedy)

@@ -14,7 +14,7 @@ from typing import Any, Final
 from control.insight.why import errors, graph, places, spelling
 from control.insight.why.explanation import Field
 from control.insight.why.view import View
-from steersman.types import Pod
+from steersman.types import Pod, Service
 from steersman.types.core import Container
 
 Points = Iterator[tuple[Field, int]]
@@ -27,9 +27,9 @@ _VARIABLE: Final = re.compile(r"\b[A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,60}\b")
 _NOISE: Final = re.compile(r"^(?:node|toler|sched|restart|serviceAccount$)|termination|Probe\.|\.ports\[|kube-api-acc")
 # For each class of a system's errors, the settings that govern it. Both are patterns, the second for "path=value".
 GOVERNING: Final = {
-    "read-only|erofs": "readOnly(RootFilesystem)?=True",
+    "read-only file|erofs": "readOnly(RootFilesystem)?=True",
     r"permission denied|eacces|not permitted|\broot\b": "runAs|fsGroup|mode=|capabilities|seccomp|hostUsers|privileged",
-    "no such file|not found|enoent|a directory|nonexistent|404": r"subPath|\.items.{1,64}path=|\[PATH]",
+    "not found": r"\[PATH]",
     "bad address|resolv|no such host|not known|enotfound": "dnsPolicy|dnsConfig|hostNetwork",
     "refused|timed out|unreachable|no route|in use": r"(port|host|url|proxy)[]=]|addr|^host(Aliases|Network|name)",
     "auth|password|credential|login|401": "pass|token[]=]|[._]user[]=]|username",
@@ -37,10 +37,8 @@ GOVERNING: Final = {
     "no space|exceeds": "sizeLimit|storage=",
     "seccomp|sysctl|apparmor": "seccomp|sysctl|apparmor",
     "usage:|flag|option": r"\.args",
-    "tcp://": "enableServiceLinks=True",
+    r"tcp://\d": "enableServiceLinks=True",
 }
-# If an error leads to one of these switches and to nothing else, the switch is the cause.
-DECISIVE: Final = ("readOnlyRootFilesystem", "automountServiceAccountToken", "enableServiceLinks")
 _UNUSUAL: Final = re.compile(
     r"^(?:host[A-Z]|dns|share)|securityContext|workingDir|postStart|limits\.cpu|subPath|\]\.value$"
 )
@@ -96,7 +94,17 @@ def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Fie
     for field, points in (entry for clue in clues for entry in clue):
         scores[field._replace(if_unset=True)] += points
     best = scores.most_common(MAX_SETTINGS)
-    return [field for field, score in best if 3 * score > best[0][1] > 0]
+    return [field for field, score in best if 3 * score > min(best[0][1], 2 * STRONG) > 0]
+
+
+def is_confirmed(view: View, pod: Pod, path: str, error: str) -> bool:
+    """Whether the switch at `path`, which is an error's only suspect, produces exactly that error."""
+    if path.endswith("readOnlyRootFilesystem"):  # a file in a volume would have made the volume the suspect
+        return bool(_FILE.search(error)) and "read-only file system" in error.lower()
+    if path.endswith("enableServiceLinks") and not re.search("connect|dial|refused|time", error, re.IGNORECASE):
+        return any(f"tcp://{service.spec.cluster_ip}:" in error for service in view.list(Service, pod.namespace))
+    is_unmounted = not any(volume.name.startswith("kube-api-access") for volume in pod.spec.volumes)
+    return path.endswith("automountServiceAccountToken") and is_unmounted and "kubernetes.io/serviceaccount/" in error
 
 
 def unusual(view: View, pod: Pod, container: str) -> list[Field]:
@@ -105,6 +113,12 @@ def unusual(view: View, pod: Pod, container: str) -> list[Field]:
     return [field for field, value in settings if _UNUSUAL.search(field.path) and places.is_chosen(field.path, value)][
         :3
     ]
+
+
+def quoted_in(view: View, key: graph.Key, message: str, within: str = "") -> list[Field]:
+    """Return the fields of any object whose values a message repeats. `within` is a part of their paths."""
+    said, settings = errors.words(message), graph.limited(graph.settings(view, key).items())
+    return [Field(path, key.kind, key.name) for path, value in settings if within in path and str(value) in said][:3]
 
 
 def _is_reference(field: Field) -> bool:
@@ -149,28 +163,35 @@ def _by_class(settings: dict[Field, str], error: str) -> Points:
 def _by_files(pod: Pod, container: Container, settings: dict[Field, str], error: str) -> Points:
     """The error names a file. Suspect the volume that provides it or, if none does, the mounts that should."""
     files = _FILE.findall(error)[:MAX_NAMES]
+    if container.working_dir and not files and "no such file" in error.lower():
+        files = [container.working_dir]  # the name is relative
     mounts = {field: value.rstrip("/") for field, value in settings.items() if field.path.endswith("].mountPath")}
     covering = [field for field, path in mounts.items() if any(f"{file}/".startswith(f"{path}/") for file in files)]
+    yield from ((field, STRONG) for field, value in settings.items() if field.kind and set(files) & set(value.split()))
     for field, path in mounts.items():
         mount = field.path.removesuffix("mountPath")
-        if "directory" in error and posixpath.splitext(path)[1]:  # without subPath, this file is a directory
-            yield Field(f"{mount}subPath"), FAIR + 1
+        volume = f"volumes[{settings.get(Field(f'{mount}name')) or mount.rpartition('[')[2][:-2]}]"
+        is_file = bool(posixpath.splitext(path)[1])
+        if is_file and "directory" in error and (field in covering or not files):  # its subPath may be wrong or absent
+            yield Field(f"{mount}subPath"), STRONG
         if field in covering:
-            volume = f"volumes[{settings.get(Field(f'{mount}name')) or mount.rpartition('[')[2][:-2]}]"
-            yield from ((part, FAIR + 1) for part in settings if part.path.startswith((mount, volume)))
-            yield from ((Field(volume), FAIR) for entry in pod.spec.volumes if entry.empty_dir and entry.name in volume)
+            yield from ((part, FAIR + 1) for part in settings if part.path.startswith(mount))
+            yield Field(volume), FAIR + 1
             yield Field.of(pod, container, "securityContext.readOnlyRootFilesystem"), -2 * STRONG
             if "denied" in error:
                 access = f"{volume}.configMap.defaultMode" if "exec" in error else "securityContext.fsGroup"
-                yield Field(access), STRONG
+                yield Field(access), STRONG + FAIR
+                yield from (
+                    (part, STRONG)
+                    for part in settings
+                    if part.path.startswith(volume) and part.path.endswith(("Mode", ".mode"))
+                )
         elif any(spelling.is_typo(path, "/".join(file.split("/")[: path.count("/") + 1])) for file in files):
             yield field, 2 * STRONG
         elif covering:
-            yield from ((part, -STRONG) for part in settings if part.path.startswith(mount))
-        elif files or re.search("404|directory", error):
-            yield field, WEAK + 1
-    if not mounts and files:
-        yield Field.of(pod, container, "volumeMounts"), WEAK
+            yield from ((part, -STRONG) for part in settings if part.path.startswith((mount, volume)))
+        elif not is_file and (files or re.search("404|directory", error)):
+            yield from ((field, WEAK + 1), (Field(volume), WEAK + (not files)))
 
 
 def _by_absence(pod: Pod, container: Container, error: str) -> Points:

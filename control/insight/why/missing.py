@@ -11,7 +11,7 @@ from typing import Final
 from control.insight.why import graph, spelling
 from control.insight.why.configuration import entries
 from control.insight.why.errors import words
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, wrong
+from control.insight.why.explanation import Explanation, Field, label, listed, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.view import View
 from steersman.types import Namespace, Pod
@@ -29,13 +29,7 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
         if kind not in ("ConfigMap", "Secret") or source.get("optional") or field.startswith("imagePullSecrets"):
             continue
         if view.is_missing(kind, pod.namespace, name):
-            cause = f"{target} does not exist in namespace {pod.namespace}"
-            similar = []
-            if not view.writes(*target):  # otherwise it existed, so its name is right
-                similar = get_close_matches(
-                    name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1
-                )
-                cause += f" (did you mean {similar[0]}?)" if similar else _elsewhere(view, kind, name)
+            cause, similar = absence(view, kind, pod.namespace, name), _similar(view, target)
             fix = _respelled(view, pod, workload, kind, name, similar) or Fix("create it, or change the name", workload)
             return replace(wrong("cannot start", cause, fix, Field(field)), origin=label(kind, name))
         document = view.get(kind, pod.namespace, name)
@@ -51,14 +45,23 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
             and int(document["metadata"]["resourceVersion"]) > created
         ):
             cause = f"the last attempt failed ({error}), but {target} is complete now"
-            repaired = Explanation(grade=Grade.WAITING, state="", cause=cause, remedy="the node will retry")
+            repaired = waiting("", cause, "the node will retry")
     return repaired
 
 
-def _elsewhere(view: View, kind: str, name: str) -> str:
-    """Name the namespaces that have such an object, without reading any other Secret."""
-    others = [entry.name for entry in view.list(Namespace)[:MAX_NAMESPACES] if view.get(kind, entry.name, name)]
-    return f", only in {listed(others)}" if others else ""
+def absence(view: View, kind: str, namespace: str, name: str) -> str:
+    """Say that an object does not exist, with a similar name or the namespaces that have it."""
+    key = graph.key(view, kind, namespace, name)
+    if similar := _similar(view, key):
+        return f"{key} does not exist in namespace {namespace} (did you mean {similar[0]}?)"
+    namespaces = [] if view.writes(*key) else view.list(Namespace)[:MAX_NAMESPACES]
+    others = [entry.name for entry in namespaces if view.get(kind, entry.name, name)]
+    return f"{key} does not exist in namespace {namespace}" + (f", only in {listed(others)}" if others else "")
+
+
+def _similar(view: View, key: graph.Key) -> list[str]:
+    existing = [] if view.writes(*key) else view.list(key.kind, key.namespace)  # if it existed, its name is right
+    return get_close_matches(key.name, [obj["metadata"]["name"] for obj in existing], 1)
 
 
 def _respelled(

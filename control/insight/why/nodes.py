@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from control.insight.why import kernel, podnetwork, timeline
-from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, warnings, wrong
+from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, wrong
 from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -39,7 +39,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             )
             if no_heartbeat
             else "check the agent's log on the host",
-            findings=(Finding(text=message), *warnings(view, node)),
+            findings=(Finding(text=message),),
         )
     if problem := podnetwork.of_node(node):
         yield problem
@@ -83,16 +83,17 @@ def _after_drain(view: View, node: Node) -> Remedy:
 def _blocking_budget(view: View, pod: Pod) -> Finding | None:
     """Describe the disruption budget that blocks a pod's eviction, if any."""
     for budget in view.list(PodDisruptionBudget, pod.namespace):
-        if from_label_selector(budget.spec.selector).matches(pod.metadata.labels):
-            status = budget.status
-            if status.disruptions_allowed <= 0:
-                return Finding(
-                    text=(
-                        f"PodDisruptionBudget {budget.name} blocks the eviction of pod {pod.name}: it needs "
-                        f"{several(status.desired_healthy, 'healthy pod')} and has {status.current_healthy}"
-                    )
-                )
+        if budget.status.disruptions_allowed <= 0 and from_label_selector(budget.spec.selector).matches(
+            pod.metadata.labels
+        ):
+            return Finding(
+                text=f"PodDisruptionBudget {budget.name} blocks the eviction of pod {pod.name}: {_needs(budget)}"
+            )
     return None
+
+
+def _needs(budget: PodDisruptionBudget) -> str:
+    return f"it needs {several(budget.status.desired_healthy, 'healthy pod')} and has {budget.status.current_healthy}"
 
 
 def _overlap(view: View, budget: PodDisruptionBudget) -> Explanation | None:
@@ -124,17 +125,15 @@ def examine_budget(view: View, budget: PodDisruptionBudget) -> Iterator[Explanat
         return
     if overlap := _overlap(view, budget):
         yield overlap
-    numbers = f"it needs {several(status.desired_healthy, 'healthy pod')} and has {status.current_healthy}"
     if status.disruptions_allowed > 0:
         state = f"currently allows {several(status.disruptions_allowed, 'eviction')}"
-        yield Explanation(grade=Grade.FINE, state=state, findings=(Finding(text=numbers),))
+        yield Explanation(grade=Grade.FINE, state=state, findings=(Finding(text=_needs(budget)),))
         return
-    field, value = "minAvailable", budget.spec.min_available
-    if value is None:
-        field, value = "maxUnavailable", budget.spec.max_unavailable
+    field = "maxUnavailable" if budget.spec.min_available is None else "minAvailable"
     healthy = status.current_healthy >= status.expected_pods
     yield note(
         "allows no evictions, which blocks node drains,",
-        f"{numbers} ({field} is {value})",
+        _needs(budget),
         Fix(f"add replicas, or change {field}", f"pdb/{budget.name}") if healthy else "fix the unhealthy pods first",
+        Field(f"spec.{field}", budget.KIND, budget.name),
     )

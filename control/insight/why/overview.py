@@ -41,30 +41,22 @@ SHARED_ORIGINS: Final = ("node/", "namespace/")  # their consequences can be in 
 class Symptom(NamedTuple):
     """An object, and its most severe explanation."""
 
-    api_version: str
-    kind: str
-    namespace: str
-    name: str
+    key: graph.Key
     explanation: Explanation
 
     @property
     def place(self) -> tuple[str, str]:
-        return self.namespace, label(self.kind, self.name)
+        return self.key.namespace, label(self.key.resource.kind, self.key.name)
 
     @property
     def origin(self) -> tuple[str, str]:
         origin = self.explanation.origin
-        return ("" if origin.startswith(SHARED_ORIGINS) else self.namespace, origin) if origin else self.place
-
-    @property
-    def subject(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+        return ("" if origin.startswith(SHARED_ORIGINS) else self.key.namespace, origin) if origin else self.place
 
     def answer(self, view: View) -> Answer:
-        reference = ObjectReference(
-            api_version=self.api_version, kind=self.kind, namespace=self.namespace, name=self.name
-        )
-        return answer_of(view, reference, self.subject, self.explanation, [label(self.kind, self.name)])
+        resource, namespace, name = self.key
+        subject = f"{resource.kind} {namespace}/{name}" if namespace else str(self.key)
+        return answer_of(view, self.key.reference, subject, self.explanation, [self.place[1]])
 
 
 def answer(
@@ -78,9 +70,10 @@ def answer(
     objects = list(_objects(view, namespace))
     symptoms, unasked = _examine(view, objects, out_of_time)
     examined, skipped = len(symptoms), len(objects) - len(symptoms)
+    harmful = {entry.origin for entry in symptoms if entry and entry.explanation.grade is Grade.WRONG}
     notes = []
     for symptom in filter(None, symptoms):
-        if symptom.explanation.grade is Grade.NOTE:
+        if symptom.explanation.grade is Grade.NOTE and symptom.origin not in harmful:
             notes.append(symptom.answer(view))
         else:
             groups.setdefault(symptom.origin, []).append(symptom)
@@ -141,7 +134,7 @@ def _symptom(view: View, resource: Resource, document: Document) -> Symptom | No
     first = why.explanations(view, key, document)[0]
     if first.grade >= Grade.PAST:
         return None
-    return Symptom(resource.api_version, resource.kind, key.namespace, key.name, why.investigated(view, key, first))
+    return Symptom(key, why.investigated(view, key, first))
 
 
 def _objects(view: View, namespace: str) -> Iterator[tuple[Resource, Document]]:

@@ -61,7 +61,7 @@ def logged_denial(view: View, pod: Pod, line: str) -> Explanation | None:
         remedy = f"if the pod should have this access, {remedy.text}"
     elsewhere = f"'{denial['namespace']}'" if denial["namespace"] not in (None, pod.namespace) else ""
     fields = [] if near_miss else [Field("serviceAccountName")]
-    return replace(wrong("", cause, remedy, *fields), error=elsewhere)
+    return replace(wrong("", cause, remedy, *fields), error=f"RoleBinding {elsewhere}")
 
 
 def _is_modest(view: View, denial: re.Match[str]) -> bool:

@@ -15,7 +15,7 @@ import msgspec
 import numpy as np
 
 from control.insight.why import claims, devices, graph, spelling
-from control.insight.why.explanation import Explanation, Field, Grade, listed, several, wrong
+from control.insight.why.explanation import Explanation, Field, Grade, listed, several, waiting, wrong
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
 from control.insight.why.view import View
@@ -30,6 +30,7 @@ from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
 from control.views.kinds import Pod
 from steersman import quantity, types
+from steersman._document import Document
 from steersman.answers import Finding
 from steersman.types import Namespace, Node
 from steersman.types.storage import (
@@ -70,14 +71,9 @@ FIELDS: Final = {
 
 def pending(view: View, pod: Pod, workload: str) -> Explanation:
     """Explain why a pod is not scheduled. `workload` is the object to edit, such as "deployment/web"."""
-    if gates := [str(gate.get("name")) for gate in pod.spec.scheduling_gates]:
-        return Explanation(
-            grade=Grade.WAITING,
-            state=STATE,
-            cause=f"it has the scheduling gate {listed(gates)}",
-            remedy="the controller or user that added the gate must remove it",
-            fields=(Field("schedulingGates"),),
-        )
+    if pod.spec.scheduling_gates:
+        remedy = "the controller or user that added the gate must remove it"
+        return waiting(STATE, "it has a scheduling gate", remedy, Field("schedulingGates"))
     if pod.spec.scheduler_name != PROFILE.name:
         return wrong(
             STATE,
@@ -99,11 +95,7 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     info = pod_info(pod)
     decision = place(nodes, info, PROFILE, FilterCache())
     if pod.status.nominated_node_name:
-        return Explanation(
-            grade=Grade.WAITING,
-            state=STATE,
-            cause=f"it is waiting for preempted pods to terminate on node {pod.status.nominated_node_name}",
-        )
+        return waiting(STATE, f"it is waiting for preempted pods to terminate on node {pod.status.nominated_node_name}")
     if decision.node:
         if unbound := claims.of_pod(view, pod.namespace, [claim.name for claim in info.claims]):
             return unbound.behind(STATE)  # the scheduler has chosen a node, and waits for the volume
@@ -112,7 +104,7 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
             if scheduled is None
             else f"the scheduler has not retried since it began to fit on {decision.node}"
         )
-        return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy="wait a few seconds")
+        return waiting(STATE, cause, "wait a few seconds")
     if not decision.nodes:
         return wrong(STATE, "the cluster has no nodes", advise("add a node", "steer token create"))
     refused, eligible = _decisive_refusal(nodes, info, decision.refused)
@@ -136,13 +128,9 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
 
 def node_fields(view: View, selector: Mapping[str, str]) -> list[Field]:
     """Return the labels and taints of the node that comes closest to a selector."""
-
-    def closeness(node: Node) -> float:
-        labels = node.metadata.labels
-        return sum(spelling.is_similar(value, labels[key]) if key in labels else 0.5 for key, value in selector.items())
-
-    node = max(view.list(Node), key=closeness, default=None)
-    return [*Field.labels("Node", node.name, selector), Field("spec.taints", "Node", node.name)] if node else []
+    nodes = sorted(view.list(Node), key=lambda node: len(selector.keys() & node.metadata.labels.keys()))
+    node = max(nodes, key=lambda node: spelling.is_near(selector, node.metadata.labels), default=None)
+    return [*Field.labels(node, selector), Field("spec.taints", "Node", node.name)] if node else []
 
 
 def _old_pods(view: View, pod: Pod) -> set[str]:
@@ -199,19 +187,13 @@ def _explain_refusal(
             return _port_conflict(nodes, pod, noun)
         case "VolumeBinding":
             tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims])
-            return tied or (
-                refused.reason,
-                advise("check its claims", "steer why pvc/{}", pod.claims[0].name, namespace=pod.namespace),
-            )
+            remedy = advise("check its claims", "steer why pvc/{}", pod.claims[0].name, namespace=pod.namespace)
+            return tied or (refused.reason, remedy)
         case "InterPodAffinity" | "PodTopologySpread":
-            keys = [
-                term.topology_key for term in (pod.affinity if refused.plugin == "InterPodAffinity" else pod.spreads)
-            ]
-            if absent := next((key for key in keys if not (nodes.codes(key)[0] >= 0).any()), ""):
-                return (
-                    f"no node has the label {absent}, which is its topologyKey",
-                    Fix("label the nodes, or fix topologyKey", workload),
-                )
+            for term in pod.affinity if refused.plugin == "InterPodAffinity" else pod.spreads:
+                if not (nodes.codes(term.topology_key)[0] >= 0).any():
+                    cause = f"no node has the label {term.topology_key}, which is its topologyKey"
+                    return cause, Fix("label the nodes, or fix topologyKey", workload)
             rule = {AFFINITY: "affinity"}.get(refused.reason, "anti-affinity")
             rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
             cause = f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})"
@@ -307,8 +289,9 @@ def _port_conflict(nodes: NodeTable, pod: PodInfo, noun: str) -> Reason:
 # --- scheduled pods ---
 
 
-def chosen(view: View, pod: Pod) -> Finding | None:
+def chosen(view: View, document: Document) -> Finding | None:
     """Explain how a pod was assigned to its node."""
+    pod = Pod.from_dict(document)
     node, resource = pod.spec.node_name, view.resource(Pod)
     if not node or resource is None:
         return None

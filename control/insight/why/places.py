@@ -11,7 +11,7 @@ from control.insight.why.graph import Key
 from control.insight.why.view import View
 from steersman_common.changes import IGNORED, walk
 
-MAX_PARTS: Final = 4  # shown of a field that has parts
+MAX_PARTS: Final = 3  # shown of a field that has parts
 # A field with its default value was probably not written by the user.
 DEFAULTS: Final = {
     "timeoutSeconds": 1,
@@ -21,8 +21,7 @@ DEFAULTS: Final = {
     "scheme": "HTTP",
     "protocol": "TCP",
     "dnsPolicy": "ClusterFirst",
-    "internalTrafficPolicy": "Cluster",
-    "apiVersion": "v1",
+    "path": "/",
     "defaultMode": 0o644,
     "volumeMode": "Filesystem",
     "pathType": "Prefix",
@@ -46,7 +45,7 @@ def is_chosen(path: str, value: Any) -> bool:
 def located(view: View, holder: Key, fields: Iterable[Field]) -> list[Place]:
     """Return the places of fields. `holder` is the pod or workload of the fields without a kind."""
     places = {place[:2]: place for field in fields for place in _parts(view, holder, field)}
-    return list(places.values())
+    return [place for (key, path), place in places.items() if (key, path.rpartition("[")[0]) not in places]
 
 
 def _parts(view: View, holder: Key, field: Field) -> Iterator[Place]:
@@ -94,6 +93,7 @@ def described(places: Sequence[Place], container: str = "") -> str:
         name = path.rpartition("template.spec.")[2].rpartition(f"ontainers[{container}].")[2]
         name = name.replace("requiredDuringSchedulingIgnoredDuringExecution", "required…")
         shown = f"0{value:o}" if isinstance(value, int) and path.lower().endswith("mode") else story.short(value)
+        shown += " (thousandths of a byte)" if path.endswith(".memory") and shown.endswith("m") else ""
         is_shown = shown and key.resource.kind != "Secret"
         texts.setdefault(key, []).append(name.removeprefix(parents.get(key, "")) + (f"={shown}" if is_shown else ""))
         parents[key] = "".join(name.rpartition("]." if "]." in name else "Probe.")[:2])

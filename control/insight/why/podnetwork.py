@@ -5,9 +5,10 @@ Services.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
-from control.insight.why.explanation import Explanation, Grade, label, listed, symptom, wrong
+from control.insight.why.explanation import Explanation, label, listed, symptom, wrong
 from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -34,13 +35,7 @@ def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation
     if broken:
         name, problem = next(iter(broken.items()))
         others = [Finding(text=f"the pod network is broken on {listed(broken)}")] if len(broken) > 1 else []
-        yield Explanation(
-            grade=Grade.WRONG,
-            state=state,
-            cause=f"on node {name}, {problem.cause}",
-            remedy=problem.remedy,
-            findings=(*problem.findings, *others),
-        )
+        yield replace(problem.behind(state, *others), cause=f"on node {name}, {problem.cause}")
 
 
 def between(view: View, client: Pod, server: Pod, attempt: str, doubt: str) -> Explanation:

@@ -27,19 +27,18 @@ from control.insight.why.explanation import (
     label,
     several,
     symptom,
-    warnings,
+    waiting,
     wrong,
 )
-from control.insight.why.fixes import Fix, advise, fix_container, in_namespace
+from control.insight.why.fixes import Fix, advise, in_namespace
 from control.insight.why.view import View
 from control.views import kinds as views
-from steersman import quantity
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.references import claim_name, claim_names
+from steersman_common.references import claim_names
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 SELECTING_KINDS: Final = (
@@ -51,7 +50,6 @@ SELECTING_KINDS: Final = (
 )
 USUAL_START_S: Final = 10  # after this long, "it is starting" no longer explains an unready pod
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
-MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
 DISRUPTIONS: Final = {
     "PreemptionByScheduler": "it was preempted by a pod with higher priority",
@@ -118,9 +116,9 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
         yield rejections.ended(view, pod, workload)
         return
     if not pod.spec.node_name:
-        waiting = view.get(views.Pod, pod.namespace, pod.name)
-        assert waiting is not None
-        yield placement.pending(view, waiting, workload)
+        unbound = view.get(views.Pod, pod.namespace, pod.name)
+        assert unbound is not None
+        yield placement.pending(view, unbound, workload)
         return
     if not pod.status.container_statuses and (absent := absent_node(view, pod.spec.node_name, workload)):
         yield absent
@@ -129,8 +127,6 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     if unreachable is not None:
         yield replace(unreachable, origin=label("node", pod.spec.node_name))
         return
-    if millibytes := _millibytes(pod, workload):
-        yield millibytes
     container_problems = list(containers.examine(view, pod, workload))
     yield from container_problems
     if not pod.ready and not any(problem.grade <= Grade.NOTE for problem in container_problems):
@@ -155,23 +151,6 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
     return wrong("cannot start", cause, Fix("change nodeName", workload), Field("nodeName"))
 
 
-def _millibytes(pod: Pod, workload: str) -> Explanation | None:
-    """Detect a memory limit with the suffix m, where Mi was meant."""
-    for container in (*pod.spec.init_containers, *pod.spec.containers):
-        limit = str(container.resources.limits.get("memory", ""))
-        if limit.endswith("m") and quantity.parse(limit) < MIN_MEMORY_BYTES:
-            meant = f"{limit[:-1]}Mi"
-            return Explanation(
-                grade=Grade.NOTE if pod.ready else Grade.WRONG,
-                state="has no effective memory limit" if pod.ready else "cannot start",
-                cause=f"the memory limit of container {container.name} is {limit}, and m means thousandths of a byte",
-                remedy=fix_container(
-                    f"change the limit to {meant}", workload, pod, container, resources={"limits": {"memory": meant}}
-                ),
-            )
-    return None
-
-
 def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     """Explain a pod whose node was deleted or sends no heartbeats."""
     ready = pod.condition("Ready")
@@ -179,11 +158,10 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         return None
     name = pod.spec.node_name
     if view.is_missing(Node, "", name):
-        return Explanation(
-            grade=Grade.WAITING,
-            state="is marked as not ready",
-            cause=f"its node {name} was deleted",
-            remedy="wait for the cluster to delete the pod"
+        return waiting(
+            "is marked as not ready",
+            f"its node {name} was deleted",
+            "wait for the cluster to delete the pod"
             + (" and replace it" if pod.metadata.controller else ", then create it again"),
         )
     node = view.get(Node, "", name)
@@ -208,69 +186,36 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     if failed is not None and not is_running:
-        absent = missing.of_pod(view, pod, workload, failed.message) or _failed_mount(pod, failed.message)
+        quote = wrong("", failed.message, "fix that, and the node will retry", *claims.volumes_in(pod, failed.message))
+        absent = missing.of_pod(view, pod, workload, failed.message) or quote
         return absent.behind("cannot start", finding_of(failed))
     if problem := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
         return problem.behind("cannot start")
     sandbox = next((event for event in reversed(events) if event.reason == "FailedCreatePodSandBox"), None)
     if sandbox is not None and not is_running:
-        return Explanation(
-            grade=Grade.WRONG,
-            state="cannot start",
-            cause=f"its node can't create the pod sandbox: {sandbox.message}",
-            remedy=advise("fix that, or check the node", "steer why node/{}", pod.spec.node_name),
-            findings=(finding_of(sandbox),),
-            error=sandbox.message,
-        )
+        cause = f"its node can't create the pod sandbox: {sandbox.message}"
+        remedy = advise("fix that, or check the node", "steer why node/{}", pod.spec.node_name)
+        return replace(wrong("cannot start", cause, remedy), error=sandbox.message)
     if not is_running and (rejection := rejections.delayed(pod, events, workload)):
         return rejection
     condition = pod.condition("Ready")
     if condition is not None and condition.reason == "ReadinessGatesNotReady":
-        gates = [gate.condition_type for gate in pod.spec.readiness_gates]
-        return Explanation(
-            grade=Grade.WAITING,
-            state="is not ready",
-            cause=f"its readiness gate {', '.join(gates)} is not True",
-            remedy="check that the controller that sets this condition is running",
-            findings=(Finding(text=condition.message),),
-            fields=(Field("readinessGates"),),
+        text = "check that the controller that sets this condition is running"
+        return waiting("is not ready", "a readiness gate is not True", text, Field("readinessGates"))
+    started = pod.status.start_time or pod.metadata.creation_timestamp
+    age_s, state = view.seconds_since(started), "is not ready yet"
+    if events and events[-1].reason == "Pulling":
+        return waiting(
+            state, f"the node of pod {pod.name} is {as_clause(events[-1].message)} (for {view.age(started)})"
         )
-    last_event = events[-1] if events else None
-    age = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
-    activity = f"the containers of pod {pod.name} " + ("are starting" if not is_running else "have just started")
-    hooks = tuple(Field.of(pod, container, "lifecycle.postStart") for container in pod.spec.containers)
-    is_pulling = last_event is not None and last_event.reason == "Pulling"
-    if last_event is not None and is_pulling:
-        activity = f"the node of pod {pod.name} is {as_clause(last_event.message)}"
-    elif view.seconds_since(pod.status.start_time or pod.metadata.creation_timestamp) > MAX_START_S:
-        remedy = advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace)
-        return symptom("", f"pod {pod.name} has been starting for {age}", remedy, *hooks).behind(
-            "is not ready", *warnings(view, pod)
-        )
-    return Explanation(
-        grade=Grade.WAITING,
-        state="is not ready yet",
-        cause=f"{activity} (for {age})",
-        is_symptom=view.seconds_since(pod.metadata.creation_timestamp) > USUAL_START_S and not is_pulling,
-        fields=hooks,
-        findings=(finding_of(last_event),) if last_event is not None else (),
-    )
-
-
-def _failed_mount(pod: Pod, message: str) -> Explanation:
-    """Quote the node's error, with the settings of the volume that it names."""
-    fields = []
-    for volume in (volume for volume in pod.spec.volumes if volume.name in errors.words(message)):
-        fields += claims.needs(name) if (name := claim_name(pod.name, volume)) else [Field(f"volumes[{volume.name}]")]
-    return wrong("", message, "fix that error, and the node will retry", *fields)
-
-
-def notes(view: View, pod: Pod) -> Iterator[Finding]:
-    """Yield a finding that says why a pod is on its node."""
-    pod_view = view.get(views.Pod, pod.namespace, pod.name)
-    reason = placement.chosen(view, pod_view) if pod_view is not None else None
-    if reason is not None:
-        yield reason
+    observed = f"the containers of pod {pod.name} are starting (for {view.age(started)})"
+    if age_s < USUAL_START_S:
+        return waiting(state, observed)
+    error = next((event.message for event in reversed(events) if event.type == "Warning"), "")  # of an earlier attempt
+    remedy = advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace)
+    hooks = (Field.of(pod, container, "lifecycle.postStart") for container in pod.spec.containers)
+    slow = symptom(state, observed + (error and f", after {errors.quoted(error)}"), remedy, *hooks, error=error)
+    return slow if age_s > MAX_START_S else replace(slow, grade=Grade.WAITING)
 
 
 def worst_of_unready(view: View, pods: Sequence[Pod]) -> Explanation | None:

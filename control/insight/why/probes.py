@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
@@ -9,13 +10,19 @@ from typing import Final
 from control.insight.why import listeners
 from control.insight.why.explanation import Explanation, Field, symptom, wrong
 from control.insight.why.fixes import Fix, fix_container
-from control.insight.why.places import is_chosen
 from control.insight.why.view import View
 from steersman.types import Event, Pod, Service
 from steersman.types.core import Container, Probe
 from steersman_common.inspections import Sockets
 
 MAX_FAILURE_LENGTH: Final = 120  # characters; the reason is at the end
+# The parts of a probe that can cause each of the kubelet's failure messages. {} is the probe's action.
+SUSPECTS: Final = {
+    "^$": ["initialDelaySeconds", "successThreshold", "periodSeconds", "{}"],
+    "^connection refused": ["{}.port", "{}.host"],
+    "statuscode": ["{}.path", "{}.httpHeaders"],
+    "timed out|deadline": ["{}", "timeoutSeconds"],
+}
 KINDS: Final = ("readiness", "liveness", "startup")
 
 
@@ -39,22 +46,26 @@ def explain(view: View, pod: Pod, container: Container, kind: str, failure: str,
     probe = probe_of(container, kind) or Probe()
     failure = failure if probe.exec else failure.rpartition("connect: ")[2]  # the start repeats the probe's settings
     subject = f"the {kind} probe of container {container.name}"
-    field, number = Field.of(pod, container, f"{kind}Probe.{_handler(probe)}"), _port_number(container, probe)
+    field, number = (
+        Field.of(pod, container, f"{kind}Probe.{'exec.command' if probe.exec else _handler(probe)}"),
+        _port_number(container, probe),
+    )
     sockets = _tcp_sockets(view, pod, container, probe)
     remedy = Fix("check the container's log, or change the probe", workload)
     if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
         outcome = f"fails: {failure.splitlines()[0][-MAX_FAILURE_LENGTH:]}" if failure else "has not succeeded yet"
-        timing = Field.of(pod, container, f"{kind}Probe")
-        fields = [Field(f"{timing.path}.{name}") for name, value in probe.to_dict().items() if is_chosen(name, value)]
-        if "timed out" in failure or "deadline" in failure:
-            fields.append(Field(f"{timing.path}.timeoutSeconds", if_unset=True))
         is_down = "refused" in failure and not (probe.exec or sockets.listening)
-        if is_down:  # the program may be slow, or may be the wrong one
-            outcome += f", and allows {allowed_s(probe)} s for the start" if kind != "readiness" else ""
-            fields += (Field.of(pod, container, path) for path in ("command", "args", "image"))
+        parts = next((parts for sign, parts in SUSPECTS.items() if re.search(sign, failure)), ["{}"])
+        handler = field.path.partition("Probe.")[2]
+        paths = [f"{kind}Probe.{part.format(handler)}" for part in parts]
+        if is_down and kind != "readiness":  # the program may need more time
+            outcome += f", and allows {allowed_s(probe)} s for the start"
+            paths += (f"{kind}Probe.failureThreshold", f"{kind}Probe.periodSeconds")
+        paths += ("args", "command", "image") if is_down else ()
+        fields = (Field.of(pod, container, path)._replace(if_unset="timeout" in path) for path in paths)
         error = "" if is_down else failure
         error += f" {probe.http_get.path.strip('/')}" if error and probe.http_get else ""
-        return symptom("", f"{subject} {outcome}", remedy, field, *fields, error=error)
+        return symptom("", f"{subject} {outcome}", remedy, *fields, error=error)
     cause, ports = f"{subject} fails, and the pod {fault.text}", [port for _, port in listeners.open_ports(sockets)]
     result = replace(wrong("", cause, fault.remedy or remedy, field), error=listeners.addresses(sockets))
     if fault.remedy:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import errors, graph, permissions, services, timeline
-from control.insight.why.explanation import Explanation, Field, Grade, wrong
+from control.insight.why import errors, graph, mentions, permissions, services, timeline
+from control.insight.why.explanation import Explanation, Field, waiting, wrong
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.view import View
 
@@ -68,7 +68,5 @@ def of_controller(view: View, owner: graph.Key, message: str, revision: int) -> 
                 return wrong("", f"{target} does not exist", remedy, Field(path.rpartition(".")[2]))
     for edit in (edit for key in named for edit in timeline.edits(view, key) if edit.revision > revision):
         cause = f"at the last attempt, {refusal.cause}. Since then, {edit.finding().text}"
-        return Explanation(grade=Grade.WAITING, state="", cause=cause, remedy="the controller will retry")
-    settings = graph.settings(view, owner).items()
-    paths = [path for path, value in settings if ".resources." in path and isinstance(value, str) and value in said]
-    return replace(refusal, fields=(*refusal.fields, *(Field(path.rpartition("template.spec.")[2]) for path in paths)))
+        return waiting("", cause, "the controller will retry")
+    return replace(refusal, fields=(*refusal.fields, *mentions.quoted_in(view, owner, message, ".resources.")))

@@ -167,7 +167,7 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
         return replace(fault(cause, grade=Grade.PAST), state="was not checked to its end", undecided=True)
     if response.proxy_error:
         reason = response.proxy_error.rpartition("reset reason: ")[2].partition(",")[0]
-        remedy = "check that backend-protocol, appProtocol or the BackendTLSPolicy matches the pods' protocol"
+        remedy = "check whether they expect TLS or gRPC, and set backend-protocol or appProtocol to match"
         return fault(f"the proxy gets no valid response from the pods of Service {services} ({reason})", remedy)
     if response.location and urljoin(str(url), response.location) == str(url) and 300 <= status < 400:
         return fault(
@@ -177,12 +177,11 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
         return fault(f"{application}, or the route's authentication server, fails", "check the logs of both")
     if status >= 500:
         return fault(f"{application} responds with that error", logs)
-    if status == 404 and route.rewrite is None and route.match.path.value != "/":
-        remedy = f"if it expects paths without {route.match.path.value}, add a rewrite (rewrite-target, or URLRewrite)"
-        return fault(f"{application} has nothing at {url.path}, which it receives unchanged", remedy)
     if status == 404:
-        rewritten = ", after the route's rewrite" if route.rewrite is not None else ""
-        return fault(f"{application} has nothing at {url.path}{rewritten}", "check the path")
+        how = "which it receives unchanged" if route.rewrite is None else "after the route's rewrite"
+        return fault(
+            f"{application} has nothing at {url.path}, {how}", "check the path, and rewrite-target or URLRewrite"
+        )
     if status == 400:
         remedy = f"{logs}. If it expects TLS, set backend-protocol: HTTPS or add a BackendTLSPolicy"
         return fault(f"{application} rejects the request", remedy, Grade.WAITING)

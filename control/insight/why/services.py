@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpointslice import MANAGED_BY_LABEL
-from control.insight.why import connections, listeners, loadbalancers, podnetwork, pods, spelling
+from control.insight.why import connections, listeners, loadbalancers, missing, podnetwork, pods, spelling
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -21,6 +21,7 @@ from control.insight.why.explanation import (
     note,
     several,
     symptom,
+    waiting,
     wrong,
 )
 from control.insight.why.fixes import advise, fix_spec, scale_up
@@ -77,7 +78,7 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
     if unrouted := _unrouted(ports, backends):
         cause = f"node {ready[0].spec.node_name} has no endpoint for its port {unrouted.port} yet"
         remedy = advise("if this persists, check the control plane", "steer cluster status")
-        yield Explanation(grade=Grade.WAITING, state=UNREACHABLE, cause=cause, remedy=remedy)
+        yield waiting(UNREACHABLE, cause, remedy)
         return
     verb = "routes to" if isinstance(backends, dict) and backends else "selects"
     yield Explanation(
@@ -171,7 +172,7 @@ def without_endpoints(view: View, service: Service) -> Explanation:
     reason = f"none of its {several(len(running), 'pod')} is ready"
     problem = pods.worst_of_unready(view, running)
     if problem is None:
-        return Explanation(grade=Grade.WAITING, state=UNREACHABLE, cause=reason)
+        return waiting(UNREACHABLE, reason)
     return problem.behind(UNREACHABLE, Finding(text=reason))
 
 
@@ -224,47 +225,31 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
         return Explanation(grade=Grade.PAST, state="was not checked", cause=cause, undecided=True)
     slices = view.list(EndpointSlice, service.namespace, from_labels({"kubernetes.io/service-name": service.name}))
     count = sum(len(endpoint_slice.endpoints) for endpoint_slice in slices)
-    if (service.namespace, service.name) == API or any(
-        part.metadata.labels.get(MANAGED_BY_LABEL) == "steersman.io" for part in slices
-    ):
-        return _built_in(view, service, ports, count)
-    if count:
-        backends = {} if service.headless else view.nodes.backends(service)
-        if port := _unrouted(ports, backends):
-            offered = listed(f'"{entry.name}"/{entry.protocol}' for part in slices for entry in part.ports)
-            return wrong(
-                f"refuses connections on port {port.port}",
-                f'no ready endpoint has the port "{port.name}"/{port.protocol} (the endpoints have {offered})',
-                "use the Service's port name, protocol and IP family in the endpoints, and mark them as ready",
-            )
-        return Explanation(
-            grade=Grade.FINE,
-            state=f"has {several(count, 'manually managed endpoint')}, and no connection was tested",
-            findings=(backends.finding("routing"),) if isinstance(backends, Unchecked) else (),
-            undecided=True,
-        )
-    return Explanation(
-        grade=Grade.WRONG,
-        state=UNREACHABLE,
-        cause="it has no selector and no endpoints",
-        if_needed=True,
-        remedy=advise(
+    managers = {part.metadata.labels.get(MANAGED_BY_LABEL) for part in slices}
+    is_built_in = (service.namespace, service.name) == API or "steersman.io" in managers
+    backends = view.nodes.backends(service) if count and not service.headless else {}
+    port = _unrouted(ports, backends)
+    if is_built_in and (port or not count):
+        return symptom(UNREACHABLE, "it has no ready endpoint", advise("check the cluster", "steer cluster status"))
+    if not count:
+        remedy = advise(
             "set a selector", "steer set selector service {} KEY=VALUE", service.name, namespace=service.namespace
-        ),
-    )
-
-
-def _built_in(view: View, service: Service, ports: Sequence[ServicePort], count: int) -> Explanation:
-    """Explain a Service in front of the members, or of the nodes' proxies."""
-    backends = view.nodes.backends(service)
-    if not count or _unrouted(ports, backends):
-        cause, remedy = "it has no ready endpoint", advise("check the members and nodes", "steer cluster status")
-        return symptom(UNREACHABLE, cause, remedy)
-    return Explanation(
-        grade=Grade.FINE,
-        state=f"is built in, and has {several(count, 'endpoint')}",
-        findings=(backends.finding("routing"),) if isinstance(backends, Unchecked) else (),
-    )
+        )
+        return dataclasses.replace(wrong(UNREACHABLE, "it has no selector and no endpoints", remedy), if_needed=True)
+    if port:
+        return wrong(
+            f"refuses connections on port {port.port}",
+            f'no ready endpoint has the port "{port.name}"/{port.protocol}',
+            "use the Service's port name, protocol and IP family in the endpoints, and mark them as ready",
+            Field("ports", "EndpointSlice", slices[0].name),
+        )
+    findings = (backends.finding("routing"),) if isinstance(backends, Unchecked) else ()
+    if is_built_in:
+        return Explanation(
+            grade=Grade.FINE, state=f"is built in, and has {several(count, 'endpoint')}", findings=findings
+        )
+    state = f"has {several(count, 'manually managed endpoint')}, and no connection was tested"
+    return Explanation(grade=Grade.FINE, state=state, findings=findings, undecided=True)
 
 
 def _no_matching_pods(view: View, service: Service) -> Explanation:
@@ -286,12 +271,13 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                 remedy = advise("find out why", "steer why {}", target, namespace=service.namespace)
                 idle = symptom(UNREACHABLE, f"{subject} has no running pods", remedy)
                 return dataclasses.replace(idle, origin=target, if_needed=kind == "DaemonSet")
-    candidates = _candidates(view.list(Pod, service.namespace), match_labels)
+    candidates: dict[str, Pod] = {}  # by their values for the selector's keys, the closest first
+    members = (pod for pod in view.list(Pod, service.namespace) if not pod.finished)
+    for pod in sorted(members, key=lambda pod: -len(pod.metadata.labels.items() & match_labels.items())):
+        if own := {key: pod.metadata.labels[key] for key in match_labels if key in pod.metadata.labels}:
+            candidates.setdefault(_labels_text(own), pod)
     similar = [
-        (labels, pod)
-        for labels, pod in candidates.items()
-        if all(spelling.is_similar(value, pod.metadata.labels.get(key, "")) for key, value in match_labels.items())
-        and match_labels.keys() <= pod.metadata.labels.keys()
+        (labels, pod) for labels, pod in candidates.items() if spelling.is_near(match_labels, pod.metadata.labels)
     ]
     fix = fix_spec("create the pods, or fix the selector", service)
     if len(similar) == 1:
@@ -304,19 +290,9 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
     others = [other for other in view.list(Service, service.namespace) if not other.headless]
     unserved = [pod for pod in candidates.values() if not any(listeners.selects(other, pod) for other in others)]
     nearest = [pod for _, pod in similar] or unserved or list(candidates.values())
-    fields = [field for pod in nearest[:MAX_CANDIDATES] for field in Field.labels("Pod", pod.name, match_labels)]
-    problem = wrong(UNREACHABLE, cause, fix, *fields, Field("spec.selector", "Service", service.name))
+    fields = [field for pod in nearest[:MAX_CANDIDATES] for field in Field.labels(pod, match_labels)]
+    problem = wrong(UNREACHABLE, cause, fix, *fields[:2], Field("spec.selector", "Service", service.name))
     return dataclasses.replace(problem, if_needed=not (unserved or len(similar) == 1))
-
-
-def _candidates(members: Sequence[Pod], match_labels: dict[str, str]) -> dict[str, Pod]:
-    """The values that pods have for a selector's keys, each with one such pod. The closest matches come first."""
-    candidates: dict[str, Pod] = {}
-    for pod in sorted(members, key=lambda pod: -len(pod.metadata.labels.items() & match_labels.items())):
-        labels = {key: pod.metadata.labels[key] for key in match_labels if key in pod.metadata.labels}
-        if labels and not pod.finished:
-            candidates.setdefault(_labels_text(labels), pod)
-    return candidates
 
 
 def _labels_text(labels: dict[str, str]) -> str:
@@ -329,12 +305,7 @@ def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Ex
     if service is None:
         if not view.is_missing(Service, namespace, name):
             return None
-        existing_names = [other.name for other in view.list(Service, namespace)]
-        return wrong(
-            UNREACHABLE,
-            f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(existing_names)})",
-            "create it, or fix the name",
-        )
+        return wrong(UNREACHABLE, missing.absence(view, "Service", namespace, name), "create it, or fix the name")
     known = {str(entry.port) for entry in service.spec.ports} | {entry.name for entry in service.spec.ports}
     if port and port not in known and service.spec.type != "ExternalName":
         return wrong(

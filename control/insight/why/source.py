@@ -10,12 +10,12 @@ import asyncio
 import datetime as dt
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from control.registry import Resource
 from control.store.encryption import is_encrypted
 from control.store.history import History, PastWrite
-from control.store.index import IndexName
+from control.store.index import Index, IndexName
 from control.store.interface import Cause, CompactedError, FutureRevisionError, KeyValue
 
 R = TypeVar("R")
@@ -36,12 +36,6 @@ class Written(NamedTuple):
     cause: Cause
     time: dt.datetime
     keys: tuple[str, ...]
-
-
-class Index(Protocol):
-    """Looks up a resource's keys by an indexed value."""
-
-    def lookup(self, resource: str, index: Any, value: str) -> Sequence[str]: ...
 
 
 class StateSource:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
 SHORTEST_WORD: Final = 3  # shorter words are different names, such as the suffixes a and b
@@ -21,9 +22,14 @@ def is_similar(first: str, second: str) -> bool:
     return len(words) == len(others) and all(map(_is_similar_word, words, others))
 
 
+def is_near(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+    """Whether labels match a selector, apart from typos."""
+    return all(key in labels and is_similar(value, labels[key]) for key, value in selector.items())
+
+
 def is_typo(first: str, second: str) -> bool:
-    """Whether two names are similar, and differ in more than their case."""
-    return abs(len(first) - len(second)) < 2 and first.lower() != second.lower() and is_similar(first, second)
+    """Whether two names differ in one mistyped letter."""
+    return abs(len(first) - len(second)) < 2 and first.lower() != second.lower() and _is_similar_word(first, second)
 
 
 def _is_similar_word(first: str, second: str) -> bool:

@@ -82,4 +82,5 @@ class Suspects:
             effective = REACHING_PODS if problem.is_symptom or (pod and pod.spec.node_name) else "spec.replicas"
             if not any(change.path.startswith(effective) for change in edit.differences):
                 return False
-        return problem.is_symptom or (edit.key == self._workload and self._onset is not None)
+        is_concerned = kind in self._said and kind not in graph.WORKLOADS and edit.verb == "deleted"
+        return problem.is_symptom or is_concerned or (edit.key == self._workload and self._onset is not None)

@@ -14,7 +14,7 @@ from msgspec.structs import replace as changed
 
 from control.ingress.gateway.definitions import GROUP
 from control.insight.why import certificates, connections, gateways, ingresses, services
-from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings, wrong
+from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, symptom, warnings, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.requests import UNREACHABLE, Request
 from control.insight.why.view import View
@@ -90,14 +90,8 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
         yield from (_as_url_fault(owner, reason, state) for reason in reasons)
         if not reasons:
             cause = f"the rule of {_title(owner)} has no usable backend"
-            yield Explanation(
-                grade=Grade.WRONG,
-                state=state,
-                cause=cause,
-                is_symptom=True,
-                remedy=Fix("fix the backend", label(owner["kind"], owner["metadata"]["name"])),
-                findings=warnings(view, PartialObject.from_dict(owner)),
-            )
+            fix = Fix("fix the backend", label(owner["kind"], owner["metadata"]["name"]))
+            yield symptom("", cause, fix).behind(state, *warnings(view, PartialObject.from_dict(owner)))
         return
     responses = list(request.response_faults())
     state = "fails for some requests" if request.status or len(backends) > 1 else UNREACHABLE

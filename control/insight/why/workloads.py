@@ -16,7 +16,7 @@ from control.insight.why.explanation import (
     listed,
     note,
     several,
-    warnings,
+    waiting,
 )
 from control.insight.why.fixes import Fix, advise, fix_spec, scale_up
 from control.insight.why.view import View
@@ -32,7 +32,6 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
-from steersman.types.meta import Condition
 from steersman_common.shell import shell_command
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
@@ -68,12 +67,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
         yield absent.behind(state)
     owners = _pod_owners(view, workload)
-    owner_uids = {pod_owner.uid for pod_owner in owners}
-    workload_pods = [
-        pod
-        for pod in _pods(view, workload)
-        if (owner := pod.metadata.controller) is not None and owner.uid in owner_uids
-    ]
+    workload_pods = [pod for pod in _pods(view, workload) if graph.is_controlled_by(pod, *owners)]
     rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))
     refused = rejections[0] if rejections else None
     if refused is not None and ready < desired:
@@ -93,24 +87,23 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     if ready >= desired:
         yield Explanation(grade=Grade.FINE, state=f"has {desired} of {several(desired, 'pod')} ready")
     elif refused is None and problem is None and not (isinstance(workload, Deployment) and workload.spec.paused):
-        count = len([pod for pod in workload_pods if not pod.deleting])
-        yield Explanation(
-            grade=Grade.WAITING,
-            state=state,
-            cause=f"{count} of its pods {'has' if count == 1 else 'have'} been created so far",
-            is_symptom=True,
-        )
+        count = sum(not pod.deleting for pod in workload_pods)
+        yield replace(waiting(state, f"its controller has created {several(count, 'pod')} so far"), is_symptom=True)
 
 
-def without_pods(view: View, namespace: str, target: str) -> tuple[graph.Key, Explanation] | None:
-    """Explain why a workload, such as "deployment/web", has no pods for its Service."""
+def of_target(view: View, namespace: str, target: str) -> tuple[graph.Key, Explanation] | None:
+    """Explain a workload, such as "deployment/web", whose problem is not in one of its pods."""
     type_name, _, name = target.partition("/")
     workload: Any
     for kind in (Deployment, StatefulSet, DaemonSet):
         if kind.KIND.lower() == type_name and (workload := view.get(kind, namespace, name)):
             first = by_severity(examine_daemon_set(view, workload) if kind is DaemonSet else examine(view, workload))[0]
             key = graph.key(view, kind.KIND, namespace, name)
-            return (key, replace(first, cause=f"{key} has no pods: {first.cause}")) if first.cause else None
+            return (
+                (key, replace(first, cause=f"{key} lacks pods: {first.cause}"))
+                if first.cause and not (first.pod or first.is_symptom)
+                else None
+            )
     return None
 
 
@@ -123,11 +116,7 @@ def _unready_problem(
         newest = max(
             owners, key=lambda owner: int(owner.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
         )
-        updated_pods = [
-            pod
-            for pod in workload_pods
-            if pod.metadata.controller is not None and pod.metadata.controller.uid == newest.uid
-        ]
+        updated_pods = [pod for pod in workload_pods if graph.is_controlled_by(pod, newest)]
     problem = pods.worst_of_unready(view, updated_pods)
     if problem is None and len(updated_pods) < len(workload_pods):
         problem = pods.worst_of_unready(view, workload_pods)
@@ -178,14 +167,8 @@ def _on_delete(pod: Pod, count: int) -> Explanation:
 
 def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
     """Explain why the API rejects a workload's new pods. Return None if it does not."""
-    condition: Condition | None = next(
-        (
-            entry
-            for entry in getattr(pod_owner.status, "conditions", ())
-            if entry.type == "ReplicaFailure" and entry.status == "True"
-        ),
-        None,
-    )
+    conditions = getattr(pod_owner.status, "conditions", ())
+    condition = next((entry for entry in conditions if (entry.type, entry.status) == ("ReplicaFailure", "True")), None)
     events = [
         event
         for event in view.events(pod_owner.uid, pod_owner.namespace)
@@ -204,12 +187,7 @@ def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:
     """Return the direct owners of a workload's pods: a Deployment's ReplicaSets, or else the workload itself."""
     if not isinstance(workload, Deployment):
         return (workload,)
-    sets = view.list(ReplicaSet, workload.namespace)
-    return [
-        replica_set
-        for replica_set in sets
-        if (owner := replica_set.metadata.controller) is not None and owner.uid == workload.uid
-    ]
+    return [entry for entry in view.list(ReplicaSet, workload.namespace) if graph.is_controlled_by(entry, workload)]
 
 
 def _pods(view: View, workload: Replicated) -> Sequence[Pod]:
@@ -257,5 +235,5 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
             findings=(eligible,),
         )
     elif refused is None:
-        yield Explanation(grade=Grade.WAITING, state=state, findings=(eligible, *warnings(view, workload)))
+        yield Explanation(grade=Grade.WAITING, state=state, findings=(eligible,))
     yield from podnetwork.of_pods(view, workload_pods, NO_NETWORK)

@@ -91,8 +91,7 @@ async def wait_for_repair(
     failed_at = started = clock.monotonic()
     while True:
         answer = await ask()
-        has_only_logged = answer.state == "unknown" and answer.log is not None  # perhaps before the fix
-        if not (answer.state == "fine" or has_only_logged) or (answer.cause and answer.cause == before.cause):
+        if answer.state != "fine" or (answer.cause and answer.cause == before.cause):  # a note is "fine" too
             failed_at = clock.monotonic()
             if failed_at - started >= timeout:
                 return False, answer

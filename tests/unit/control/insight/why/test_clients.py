@@ -186,4 +186,4 @@ def test_an_ip_block_of_the_other_family_is_pointed_out(block: str, missing: str
     world.agents.replies[Connect] = [LOST, LOST]
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": [{"ipBlock": {"cidr": block}}]}]}
     world.put({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "in"}, "spec": spec})
-    assert f"ipBlock.cidr={block}" in world.why("Service", "web", client="shell").answer
+    assert f"its ipBlocks have no {missing} range" in world.why("Service", "web", client="shell").answer

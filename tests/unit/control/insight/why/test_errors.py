@@ -18,6 +18,8 @@ OBJECTS = """
 {apiVersion: v1, kind: Service, metadata: {name: shop}, spec: {clusterIP: 10.96.0.7, ports: [port: 80]}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: cache, namespace: data}, spec: {}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: data}}
 """
 VOLUMES = [{"name": "files", "configMap": {"name": "files"}}, {"name": "key", "secret": {"defaultMode": 0o400}}]
 

@@ -77,3 +77,12 @@ def test_a_new_job_does_not_hide_that_the_last_one_failed():
         job = {"metadata": {"name": name, "ownerReferences": owners}, "spec": {}, "status": {"conditions": conditions}}
         world.put({"apiVersion": "batch/v1", "kind": "Job", **job})
     assert world.why("CronJob", "c").state == "wrong"
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["ERROR: cannot INSERT in a read-only transaction", "cannot connect to tcp://db:80", "invalid tcp://10.0.0.9:80"],
+)
+def test_a_switch_is_not_blamed_for_a_similar_error(line):
+    world = failing(line, {"securityContext": {"readOnlyRootFilesystem": True}}, enableServiceLinks=True)
+    assert world.why("Pod", "web").undecided

@@ -31,7 +31,7 @@ REQUESTS = {"container": {"resources": {"requests": {"cpu": "4"}}}}
             "Service",
         ),
         ({"schedulerName": "mine"}, "it is assigned to the scheduler mine", "remove schedulerName"),
-        ({"schedulingGates": [{"name": "paid"}]}, "it has the scheduling gate paid", "remove"),
+        ({"schedulingGates": [{"name": "paid"}]}, 'schedulingGates=[{"name":"paid"}]', "remove"),
         (
             {"volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]},
             "PersistentVolumeClaim data does not exist in namespace default",

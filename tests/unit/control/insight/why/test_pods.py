@@ -86,7 +86,7 @@ def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message
     world.put(pod(state={"state": {"running": {}}, "started": True}, container=probe))
     world.event("Pod", "web", "Unhealthy", f"{kind} probe failed: {message}", container="c")
     answer = world.why("Pod", "web")
-    assert "readinessProbe.httpGet.path=/healthz, httpGet.port=80" in answer.cause
+    assert ("httpGet.path=/healthz" if hint == "404" else "httpGet.port=80") in answer.cause
     assert hint in answer.cause
     assert answer.undecided
 

@@ -137,7 +137,7 @@ def test_a_preempted_pod_names_the_pod_that_took_its_place() -> None:
     disruption = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     world.put(pod("batch", status={"conditions": [disruption]}))
     world.delete("Pod", "batch", "scheduler", created)
-    assert "alice created Pod urgent" in texts(world.why("Pod", "batch"))
+    assert world.why("Pod", "batch").cause == "it was preempted by pod urgent, which has the higher priority 1000"
 
 
 def test_a_template_that_names_an_absent_node_is_the_cause_even_without_pods() -> None:
