@@ -1,4 +1,4 @@
-"""A linter: pytest collects every file that has tests, and a suite runs it."""
+"""A linter: pytest collects every file that has tests, a suite runs it, and nothing imports it."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from tests.check.suites import SUITES, Suite, is_test_path
 # pytest does not look into directories with these names.
 HIDDEN = re.compile(r"/(\.[^/]*|build|dist|venv|node_modules)/")
 HAS_TESTS = re.compile(r"^((async )?def test_|class Test[A-Z])", re.MULTILINE)
+IMPORTS_TESTS = re.compile(r"^ *(from|import) (tests|\.)[\w.]*( import (\([\w\s,]*|[\w ,]*))?\btest_", re.MULTILINE)
 MARKER = re.compile(r"^ *(@|pytestmark\b.*|)pytest\.mark\.(suite|needs)\(", re.MULTILINE)
 
 
@@ -30,6 +31,8 @@ def problems(root: Path, files: list[str], suites: Mapping[str, Suite]) -> Itera
             yield f"the suite {name} has no tests"
     for file in files:
         source = (root / file).read_text()
+        if "test_" in source and IMPORTS_TESTS.search(source):
+            yield f"{file}: it imports a test module. Move what they share to a module of its own"
         if not Path(file).match("test_*.py"):
             if HAS_TESTS.search(source) and _defines_tests(source):
                 yield f"{file}: pytest does not collect it. Name it test_*.py, and give it a suite marker if it is slow"

@@ -13,7 +13,7 @@ import hypothesis
 import pytest
 from hypothesis.stateful import run_state_machine_as_test
 
-from tests.e2e.datahistories.cluster import LAB_FLAGS, Cluster
+from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
 from tests.e2e.datahistories.model import Report
 from tests.e2e.datahistories.steps import History
 from tests.e2e.labs import raised
@@ -32,7 +32,7 @@ SETTINGS = hypothesis.settings(
 def test_no_history_of_commands_loses_or_mixes_up_data(tmp_path_factory: pytest.TempPathFactory) -> None:
     report, seeds = Report(), count(FIRST_SEED)
     with raised("j", 1, 2, tmp_path_factory.mktemp("lab"), *LAB_FLAGS) as lab:
-        cluster = Cluster(lab)
+        cluster = SmallDiskLab(lab)
         while report.steps < STEPS:
             seed = next(seeds)
             print(f"=== STEERSMAN_DATA_SEED={seed}")

@@ -13,7 +13,7 @@ from steersman import ApiError
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_common import localvolumes as local
 from tests.e2e.advice import follow
-from tests.e2e.datahistories.cluster import LAB_FLAGS, Cluster
+from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
 from tests.e2e.datahistories.steps import CHART
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Document, Lab, eventually, pod
@@ -33,8 +33,8 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def cluster(lab: Lab) -> Cluster:
-    return Cluster(lab)
+def cluster(lab: Lab) -> SmallDiskLab:
+    return SmallDiskLab(lab)
 
 
 @pytest.fixture
@@ -180,7 +180,7 @@ def test_compose_deletes_only_into_the_trash(lab: Lab, namespace: str, tmp_path:
     assert files_from_trash(lab, namespace, output) == ["rows"]
 
 
-def test_a_rollback_without_its_data_changes_nothing(lab: Lab, namespace: str, cluster: Cluster) -> None:
+def test_a_rollback_without_its_data_changes_nothing(lab: Lab, namespace: str, cluster: SmallDiskLab) -> None:
     def upgrade(name: str) -> str:
         return lab.run(
             "package", "upgrade", "--install", "notes", str(CHART), f"--set=claim={name}", "-n", namespace
@@ -222,7 +222,7 @@ def test_missing_data_is_restored_or_given_up(lab: Lab, namespace: str, claim: C
 
 
 def test_erased_data_comes_from_a_backup(
-    lab: Lab, namespace: str, claim: Claim, cluster: Cluster, flags: tuple
+    lab: Lab, namespace: str, claim: Claim, cluster: SmallDiskLab, flags: tuple
 ) -> None:
     back_up(lab, flags)
     restore = ("backup", "restore", "--claim", f"{namespace}/{claim.name}", *flags)
@@ -251,7 +251,7 @@ def test_an_administrator_completes_an_undo(lab: Lab, namespace: str, claim: Cla
     assert files(lab, namespace, claim.name) == ["rows"]
 
 
-def test_a_node_is_emptied_and_then_lost(lab: Lab, cluster: Cluster) -> None:
+def test_a_node_is_emptied_and_then_lost(lab: Lab, cluster: SmallDiskLab) -> None:
     cluster.clear()
     claim = Claim(lab, "default")
     claim.write(claim.target, "other")

@@ -54,7 +54,7 @@ class Observation(NamedTuple):
         return {copy.contents for copy in self.copies if copy.volume.status == "Orphaned"} - NO_DATA
 
 
-class Cluster:
+class SmallDiskLab:
     """A lab whose nodes keep their volumes on small disks."""
 
     def __init__(self, lab: Lab) -> None:

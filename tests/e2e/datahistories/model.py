@@ -17,7 +17,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from textwrap import indent
 
-from tests.e2e.datahistories.cluster import GONE, NO_DATA, WAITING, Cluster
+from tests.e2e.datahistories.cluster import GONE, NO_DATA, WAITING, SmallDiskLab
 from tests.e2e.raised import eventually
 from tests.interruptions import Result, run
 from tests.patience import PATIENCE_S
@@ -35,7 +35,7 @@ class Report:
 class Model:
     """Which bytes each claim may have, and which must stay recoverable."""
 
-    def __init__(self, cluster: Cluster, environment: Mapping[str, str], report: Report) -> None:
+    def __init__(self, cluster: SmallDiskLab, environment: Mapping[str, str], report: Report) -> None:
         self._cluster, self._environment, self._report = cluster, environment, report
         self._last_step = ""
         self.seen = cluster.observe()

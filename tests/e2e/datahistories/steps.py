@@ -24,7 +24,17 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.compose.convert import PROJECT
 from steersman_common import localvolumes as local
-from tests.e2e.datahistories.cluster import CLAIMS, EMPTY, GONE, NO_DATA, VOLUMES, WAITING, Cluster, Copy, mounted_claim
+from tests.e2e.datahistories.cluster import (
+    CLAIMS,
+    EMPTY,
+    GONE,
+    NO_DATA,
+    VOLUMES,
+    WAITING,
+    Copy,
+    SmallDiskLab,
+    mounted_claim,
+)
 from tests.e2e.datahistories.model import Model, Report
 from tests.e2e.raised import BUSYBOX, Document
 from tests.interruptions import Result
@@ -46,7 +56,7 @@ def action(method: Callable[[History], None]) -> Callable[[History], None]:
 class History(RuleBasedStateMachine):
     """One namespace with an application, a chart and two Compose projects."""
 
-    def __init__(self, cluster: Cluster, directory: Path, seed: int, report: Report) -> None:
+    def __init__(self, cluster: SmallDiskLab, directory: Path, seed: int, report: Report) -> None:
         super().__init__()
         self.cluster, self.client, self.directory, self.report = cluster, cluster.client, directory, report
         self.random = Random(seed)

@@ -15,21 +15,21 @@ from steersman_cli.migration.reader import Reader
 from steersman_cli.migration.source import MigrationError, Source
 from tests.e2e.advice import advised
 from tests.integration.api.conftest import ControlPlane
-from tests.integration.backup.test_namespaces import APPLICATION, DATABASE, DEFINITION, SETTINGS, Cluster
+from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import run
 from tests.kubectl import versions
 from tests.patience import wait_until
 
 
 @pytest.fixture
-def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]]:
+def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[BackupCluster]]:
     with ExitStack() as stack:
         started = []
         for name in ("old", "new"):
             plane = ControlPlane(tmp_path_factory.mktemp(name), 1)
             stack.callback(plane.stop)
             plane.start()
-            started.append(cluster := Cluster(plane))
+            started.append(cluster := BackupCluster(plane))
             stack.callback(cluster.client.close)
             (plane.folder / "kubectl").symlink_to(versions.chosen("")[-1].path)
             cluster.env["PATH"] = f"{plane.folder}{os.pathsep}{os.environ['PATH']}"
@@ -37,10 +37,10 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]
         yield started
 
 
-def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(clusters: list[Cluster]) -> None:
+def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(clusters: list[BackupCluster]) -> None:
     old, new = clusters
 
-    def replicas(cluster: Cluster) -> int:
+    def replicas(cluster: BackupCluster) -> int:
         return cluster.client.get("deployments", "web", "shop")["spec"]["replicas"]
 
     old.client.apply(
@@ -66,7 +66,7 @@ def test_a_killed_migration_keeps_the_replica_count_and_the_objects_of_others(cl
     assert replicas(old) == 2
 
 
-def test_the_advice_starts_a_stopped_workload(clusters: list[Cluster]) -> None:
+def test_the_advice_starts_a_stopped_workload(clusters: list[BackupCluster]) -> None:
     old, new = clusters
     old.steer("create deployment files --image=nginx:1 -n shop")
     container = {"name": "c", "image": "nginx:1", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}

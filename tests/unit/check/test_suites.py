@@ -81,6 +81,9 @@ def test_a_step_needs_a_test_that_passes(body, code):
     [
         ("tests/e2e/test_a.py", TEST, ""),
         ("tests/other/test_a.py", MARKED.format("slow", "sshd"), ""),
+        ("tests/e2e/test_a.py", "from tests.e2e.test_b import pod", "imports a test"),
+        ("tests/e2e/test_a.py", "from .test_b import pod", "imports a test"),
+        ("tests/e2e/a.py", "from tests.e2e import (\n    labs,\n    test_b,\n)", "imports a test"),
         ("tests/e2e/a.py", TEST, "does not collect"),
         ("tests/other/test_a.py", TEST, "no suite runs it"),
         ("tests/unit/build/test_a.py", TEST, "no suite runs it"),

@@ -15,7 +15,7 @@ from steersman.types.ingress import Ingress
 from steersman_common.foreign import ENABLED
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER, TRAEFIK_PREFIX
 from tests.unit.control.ingress.asking import Proxies, rule, service_of
-from tests.unit.control.insight.why.world import World
+from tests.unit.control.insight.why.world import Scene
 
 
 def site(name="web", path="/", kind="Prefix", class_name="traefik", **router):
@@ -71,13 +71,13 @@ def test_an_older_cluster_keeps_serving_and_warns():
     document = site(class_name="steersman", middlewares="auth@file", tls="true")
     (route,) = ingresses.translate(Ingress.from_dict(document), GlobalSettings(k3s=False)).routes
     assert (service_of(route.rule.route), len(route.tables)) == ("web", 2)
-    world = World()
+    world = Scene()
     world.put(document)
     assert "served without its access restrictions" in world.why("Ingress", "web").answer
 
 
 def test_why_names_the_service_that_closes_an_ingress():
-    world, annotations = World(), {f"{TRAEFIK_PREFIX}service.middlewares": "a@file"}
+    world, annotations = Scene(), {f"{TRAEFIK_PREFIX}service.middlewares": "a@file"}
     system = {"name": "kube-system", "annotations": {ENABLED: "true"}}
     world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": system})
     metadata, spec = {"name": "web", "annotations": annotations}, {"ports": [{"port": 80}]}

@@ -11,19 +11,19 @@ from control.insight import changes, trace
 from control.insight.undo.entry import Inverse
 from control.insight.undo.plan import inverse
 from steersman_common.changes import LAST_APPLIED
-from tests.unit.control.insight.why.world import World, pod
+from tests.unit.control.insight.why.world import Scene, pod
 
 CONFIG = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {colour: %s, size: big}}"
 
 
-def undoing(world: World, revision: int) -> list[Inverse]:
+def undoing(world: Scene, revision: int) -> list[Inverse]:
     found = changes.change(world.view(), revision)
     assert found is not None
     return inverse(world.view(), found)
 
 
 def test_the_writes_of_a_command_belong_together_and_others_do_not() -> None:
-    world = World()
+    world = Scene()
     first = world.put(CONFIG % ("a", "red"))
     world.put(CONFIG % ("b", "red"), cause=first)
     world.put(CONFIG % ("c", "red"), "user:bob")
@@ -39,7 +39,7 @@ def test_the_writes_of_a_command_belong_together_and_others_do_not() -> None:
 
 
 def test_only_the_fields_of_the_change_go_back() -> None:
-    world = World()
+    world = Scene()
     world.put(CONFIG % ("c", "red"))
     revision = world.put(CONFIG % ("c", "blue"))
     world.change("ConfigMap", "c", "user:bob", data={"colour": "blue", "size": "small"})
@@ -50,7 +50,7 @@ def test_only_the_fields_of_the_change_go_back() -> None:
 
 
 def test_a_field_that_somebody_else_wrote_since_is_a_conflict_that_names_him() -> None:
-    world = World()
+    world = Scene()
     world.put(CONFIG % ("c", "red"))
     revision = world.put(CONFIG % ("c", "blue"))
     later = world.put(CONFIG % ("c", "green"), "user:bob")
@@ -66,7 +66,7 @@ def test_items_of_lists_go_back_by_name_and_the_applied_manifest_with_them() -> 
         metadata = {"name": "web", "annotations": noted}
         return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
 
-    world = World()
+    world = Scene()
     world.put(deployment("a:1", "b:1", replicas=1))
     revision = world.put(deployment("a:2", "b:1", replicas=1))
     world.put(deployment("a:2", "b:2", replicas=3), "user:bob")
@@ -79,7 +79,7 @@ def test_items_of_lists_go_back_by_name_and_the_applied_manifest_with_them() -> 
 
 
 def test_what_was_made_is_deleted_and_what_was_deleted_is_made_again() -> None:
-    world = World()
+    world = Scene()
     world.put(CONFIG % ("old", "red"))
     first = world.put(CONFIG % ("new", "red"))
     world.delete("ConfigMap", "old", cause=first)
@@ -93,7 +93,7 @@ def test_what_was_made_is_deleted_and_what_was_deleted_is_made_again() -> None:
 
 
 def test_a_deleted_namespace_comes_back_with_what_nobody_else_makes() -> None:
-    world = World()
+    world = Scene()
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c, namespace: shop}}")
     owned = pod("web-1", owner={"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "u"})
@@ -113,7 +113,7 @@ def test_a_removed_item_returns_to_its_place_in_a_list() -> None:
         spec = {"initContainers": [{"name": name} for name in names]}
         return {"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "t"}, "template": {"spec": spec}}
 
-    world = World()
+    world = Scene()
     world.put(with_steps("backup", "migrate"))
     revision = world.put(with_steps("migrate"))
     world.put(with_steps("migrate", "verify"), "user:bob")
@@ -121,7 +121,7 @@ def test_a_removed_item_returns_to_its_place_in_a_list() -> None:
 
 
 def test_an_edit_between_two_writes_of_a_change_is_kept() -> None:
-    world = World()
+    world = Scene()
     world.put(CONFIG % ("c", "red"))
     revision = world.put(CONFIG % ("c", "blue"))
     world.change("ConfigMap", "c", "user:bob", data={"colour": "blue", "size": "small"})
@@ -130,7 +130,7 @@ def test_an_edit_between_two_writes_of_a_change_is_kept() -> None:
 
 
 def test_a_trace_has_each_step_from_the_change_to_the_first_readiness() -> None:
-    world = World()
+    world = Scene()
     spec = {"replicas": 1, "selector": {}, "template": {}}
     applied = world.put({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec})
     world.later(0.5)
@@ -170,7 +170,7 @@ def test_a_trace_has_each_step_from_the_change_to_the_first_readiness() -> None:
 
 
 def test_the_trace_of_an_object_leaves_out_the_rest_of_its_command() -> None:
-    world = World()
+    world = Scene()
     first = world.put(CONFIG % ("settings", "red"))
     for name in ("fast", "slow"):
         spec = {"replicas": 1, "selector": {}, "template": {}}
@@ -191,7 +191,7 @@ def test_the_trace_of_an_object_leaves_out_the_rest_of_its_command() -> None:
 
 
 def test_a_change_that_wrote_a_helm_release_is_refused_even_if_it_is_only_a_part() -> None:
-    world = World()
+    world = Scene()
     record = "{apiVersion: v1, kind: Secret, metadata: {name: sh.helm.release.v1.web.v2, labels: {status: %s}}}"
     for status in ("pending-upgrade", "deployed"):
         (entry,) = undoing(world, world.put(record % status))
@@ -199,7 +199,7 @@ def test_a_change_that_wrote_a_helm_release_is_refused_even_if_it_is_only_a_part
 
 
 def test_a_deletion_in_another_namespace_that_cites_the_change_is_not_undone() -> None:
-    world = World()
+    world = Scene()
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: old, namespace: leaving}}")
     revision = world.put(CONFIG % ("c", "red"))
     world.delete("ConfigMap", "old", "namespace-controller", revision, namespace="leaving")
@@ -207,7 +207,7 @@ def test_a_deletion_in_another_namespace_that_cites_the_change_is_not_undone() -
 
 
 def test_a_trace_ignores_other_pods_that_had_the_same_name() -> None:
-    world, revisions = World(), {}
+    world, revisions = Scene(), {}
     for seconds in (3, 7):
         revisions[seconds] = world.put(pod("db-0"))
         world.later(seconds)

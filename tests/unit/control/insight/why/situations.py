@@ -27,7 +27,7 @@ from steersman_common.inspections import (
     Sockets,
 )
 from tests.unit.control.insight.why import world as objects
-from tests.unit.control.insight.why.world import START, World, node, pod
+from tests.unit.control.insight.why.world import START, Scene, node, pod
 
 WEB = {"app": "web"}
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
@@ -54,7 +54,7 @@ def spec(image: str = "nginx", replicas: int = 2, **more: Any) -> dict[str, Any]
     return {"replicas": replicas, "selector": {"matchLabels": WEB}, "template": template, **more}
 
 
-def deployed(world: World, image: str = "nginx", replicas: int = 2, **more: Any) -> str:
+def deployed(world: Scene, image: str = "nginx", replicas: int = 2, **more: Any) -> str:
     """A Deployment with its ReplicaSet; returns the uid of the latter."""
     world.put(
         {
@@ -74,9 +74,9 @@ def resolution(lookup: Lookup, *addresses: str) -> Resolution:
     return Resolution(lookup, "web", "web.default.svc.cluster.local", "192.0.2.53", addresses)
 
 
-def client_and_service(client: dict[str, Any] | None = None, **spec: Any) -> World:
+def client_and_service(client: dict[str, Any] | None = None, **spec: Any) -> Scene:
     """A client on node-2 that reaches a Service with one pod on node-1."""
-    world = World()
+    world = Scene()
     world.put(pod("web-1", ready=True, labels=WEB, status={"podIP": "10.0.0.1"}))
     world.put(pod("shell", on="node-2", ready=True, status={"podIP": "10.0.1.2"}, **(client or {})))
     world.put(service(**{"selector": WEB, "clusterIP": "10.96.0.7", **spec}))
@@ -90,7 +90,7 @@ def client_and_service(client: dict[str, Any] | None = None, **spec: Any) -> Wor
 
 def measured_application(*, container=(), service=(), data=(), neighbour=(), load=(), node=(), lookups=(), flaps=0):
     """`neighbour` has the labels of a pod on the second node."""
-    world = World()
+    world = Scene()
     world.put(objects.node())
     world.put(objects.node("node-2"))
     world.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "web"}, "data": dict(data)})
@@ -105,7 +105,7 @@ def measured_application(*, container=(), service=(), data=(), neighbour=(), loa
     return world
 
 
-def site(**service: Any) -> World:
+def site(**service: Any) -> Scene:
     world = client_and_service(**service)
     world.put("""
         {apiVersion: v1, kind: Secret, metadata: {name: tls}}
@@ -134,7 +134,7 @@ SECRET = "{apiVersion: v1, kind: Secret, metadata: {name: db}, data: {PASSWORD: 
 
 def running(password="YQ==", **spec):
     """A Deployment with one ready pod, which reads a Secret."""
-    world = World()
+    world = Scene()
     world.put(node())
     world.put(SECRET % password)
     deployed(world, replicas=1, **spec)

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from tests.unit.control.insight.why.world import START, World, node, pod, texts
+from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 GOING = {"deletionTimestamp": "2026-01-01T12:00:00Z"}
 
 
 def test_a_deleted_object_shows_by_whom_and_what_began_it() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(ready=True))
     changed = world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {replicas: '1'}}", "user:bob")
     marked = world.change(
@@ -29,7 +29,7 @@ def test_a_deleted_object_shows_by_whom_and_what_began_it() -> None:
 
 
 def test_a_preempted_pod_says_that_another_needed_its_place() -> None:
-    world = World()
+    world = Scene()
     target = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler", "message": "preempting"}
     world.put(pod(ready=True, status={"conditions": [target]}))
     world.delete("Pod", "web", "scheduler")
@@ -37,7 +37,7 @@ def test_a_preempted_pod_says_that_another_needed_its_place() -> None:
 
 
 def test_what_is_not_there_is_looked_for_elsewhere() -> None:
-    world = World()
+    world = Scene()
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: prod}}")
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: prod}}")
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: colors}}")
@@ -50,7 +50,7 @@ def test_what_is_not_there_is_looked_for_elsewhere() -> None:
 
 
 def test_an_object_that_does_not_go_names_what_holds_it() -> None:
-    world = World()
+    world = Scene()
     held = {"kind": "ConfigMap", "apiVersion": "v1"}
     world.put({**held, "metadata": {"name": "c", "finalizers": ["example.com/wait"], **GOING}})
     answer = world.why("ConfigMap", "c")
@@ -69,7 +69,7 @@ def test_an_object_that_does_not_go_names_what_holds_it() -> None:
 
 
 def test_a_claim_without_a_volume_names_the_class_or_the_volume_that_is_missing() -> None:
-    world = World()
+    world = Scene()
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}}
     body = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     world.put({**claim, "spec": {**body, "storageClassName": "fast"}})
@@ -87,7 +87,7 @@ def test_a_claim_without_a_volume_names_the_class_or_the_volume_that_is_missing(
 
 
 def test_a_node_says_why_it_is_not_ready_or_why_it_cannot_be_drained() -> None:
-    world = World()
+    world = Scene()
     world.put(node(ready=False))
     assert "its agent has stopped sending heartbeats" in world.why("Node", "node-1").answer
     world.put(node())
@@ -103,7 +103,7 @@ def test_a_node_says_why_it_is_not_ready_or_why_it_cannot_be_drained() -> None:
 
 
 def test_the_change_that_came_before_it_broke_is_named_first() -> None:
-    world = World()
+    world = Scene()
     settings = "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {colour: %s}}"
     world.put(settings % "red")
     env = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
@@ -123,7 +123,7 @@ def test_the_change_that_came_before_it_broke_is_named_first() -> None:
 
 
 def test_any_kind_gets_an_honest_answer() -> None:
-    world = World()
+    world = Scene()
     crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "a.b.c"}}
     clash = {"type": "NamesAccepted", "status": "False", "reason": "PluralConflict", "message": '"a" is already in use'}
     world.put({**crd, "spec": {}, "status": {"conditions": [clash]}})
@@ -137,7 +137,7 @@ def test_any_kind_gets_an_honest_answer() -> None:
 
 @pytest.mark.parametrize("selector", [{}, {"matchExpressions": [{"key": "app", "operator": "Exists"}]}])
 def test_a_budget_blocks_a_drain_whatever_the_form_of_its_selector(selector: dict[str, Any]) -> None:
-    world = World()
+    world = Scene()
     world.put(node(unschedulable=True))
     world.put(pod(ready=True, labels={"app": "web"}))
     status = {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1}
@@ -147,7 +147,7 @@ def test_a_budget_blocks_a_drain_whatever_the_form_of_its_selector(selector: dic
 
 
 def test_an_old_warning_does_not_count_against_a_healthy_budget() -> None:
-    world = World()
+    world = Scene()
     status = {"disruptionsAllowed": 1, "currentHealthy": 2, "desiredHealthy": 1, "expectedPods": 2}
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"}}
     world.put({**budget, "spec": {"minAvailable": 1, "selector": {}}, "status": status})
@@ -156,7 +156,7 @@ def test_an_old_warning_does_not_count_against_a_healthy_budget() -> None:
 
 
 def test_a_killed_sidecar_does_not_count_against_a_succeeded_pod() -> None:
-    world = World()
+    world = Scene()
     killed = {"name": "sidecar", "ready": False, "restartCount": 0, "state": {"terminated": {"exitCode": 255}}}
     sidecar = {"name": "sidecar", "image": "proxy", "restartPolicy": "Always"}
     world.put(pod(initContainers=[sidecar], status={"phase": "Succeeded", "initContainerStatuses": [killed]}))
@@ -164,7 +164,7 @@ def test_a_killed_sidecar_does_not_count_against_a_succeeded_pod() -> None:
 
 
 def test_changes_are_found_in_a_cycle_of_owners() -> None:
-    world = World()
+    world = Scene()
     began = world.put(pod())
     for name, owner in ("ab", "ba"):
         owners = [{"apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": owner}]

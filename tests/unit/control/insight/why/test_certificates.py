@@ -6,13 +6,13 @@ import datetime as dt
 
 from control.ingress.acme import secrets
 from node.envoy.secrets import LIFE, self_signed
-from tests.unit.control.insight.why.world import World
+from tests.unit.control.insight.why.world import Scene
 
 INGRESS = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: shop}, spec: {tls: [{secretName: tls}]}}"
 
 
 def test_the_latest_event_explains_a_missing_secret_until_a_user_provides_it() -> None:
-    world = World()
+    world = Scene()
     world.put(INGRESS)
     world.event(
         "Ingress", "shop", "CertificateOrdered", "Secret tls: ordering a certificate", warning=False, secret="tls"
@@ -26,7 +26,7 @@ def test_the_latest_event_explains_a_missing_secret_until_a_user_provides_it() -
 
 
 def test_a_certificate_that_no_leader_renews_is_reported() -> None:
-    world = World()
+    world = Scene()
     world.put(INGRESS)
     pair = self_signed(world.now - LIFE + dt.timedelta(days=1))
     secret = secrets.contents(pair.chain, pair.key, "https://ca.test")
@@ -35,7 +35,7 @@ def test_a_certificate_that_no_leader_renews_is_reported() -> None:
 
 
 def test_a_missing_or_wrongly_keyed_password_secret_is_the_cause() -> None:
-    world = World()
+    world = Scene()
     annotations = {
         f"nginx.ingress.kubernetes.io/auth-{key}": value for key, value in (("type", "basic"), ("secret", "users"))
     }

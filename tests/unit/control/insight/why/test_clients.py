@@ -9,7 +9,7 @@ import pytest
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED
 from steersman_common.inspections import Connect, ListSockets, Lookup, Outcome, Resolve, Socket, Sockets
 from tests.unit.control.insight.why.situations import LOST, OK, WEB, client_and_service, resolution
-from tests.unit.control.insight.why.world import World, crashed, node, pod, texts
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts
 
 DENY_ALL = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: shut}, spec: {podSelector: {}}}"
 ON_LOOPBACK = Sockets((Socket("TCP", "127.0.0.1", 80),), {80: Outcome.REFUSED})
@@ -100,7 +100,7 @@ def test_a_ready_pod_that_does_not_listen_behind_its_service_is_not_called_healt
     ],
 )
 def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[str, Any], cause: str) -> None:
-    world = World()
+    world = Scene()
     world.put(pod("web", crashed(1), hostNetwork=True, container={"ports": [{"containerPort": 80}]}))
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 80, **holder),))
     world.agents.forbidden = {"nodes/proxy"}
@@ -132,7 +132,7 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
     ],
 )
 def test_the_clusters_dns_server_is_named_only_for_a_failed_bind_and_is_never_to_be_stopped(ports, line, is_blamed):
-    world = World()
+    world = Scene()
     world.put(pod("web", crashed(1), hostNetwork=True, container={"ports": ports}))
     world.logs["web"] = [line]
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "10.96.0.10", 53, foreign=True, is_cluster=True),))
@@ -142,7 +142,7 @@ def test_the_clusters_dns_server_is_named_only_for_a_failed_bind_and_is_never_to
 
 
 def test_a_node_reports_a_missing_kernel_feature_until_its_checks_pass() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: NFS cannot work: nfs is not installed. Fix: install it")
     assert (

@@ -5,14 +5,14 @@ import shlex
 import pytest
 
 from steersman_common.localvolumes import FINALIZER
-from tests.unit.control.insight.why.world import World, crashed, node, pod, waiting
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 
 TEXTS = ["x$(id)", "a; id", "a -n b", "x: steer version; id", "{0}"]
 
 
 @pytest.fixture
 def world():
-    world = World()
+    world = Scene()
     world.put(node())
     return world
 

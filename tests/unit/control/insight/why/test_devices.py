@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.control.insight.why.world import World, node, pod, waiting
+from tests.unit.control.insight.why.world import Scene, node, pod, waiting
 
 GPU = "nvidia.com/gpu"
 TWO_GPUS = {"resources": {"requests": {GPU: "2"}, "limits": {GPU: "2"}}}
 PLUGIN_VOLUMES = [{"name": "sockets", "hostPath": {"path": "/var/lib/kubelet/device-plugins"}}]
 
 
-def world_with(capacity: int, healthy: int, *, plugin_ready: bool = True) -> World:
-    world, document = World(), node()
+def world_with(capacity: int, healthy: int, *, plugin_ready: bool = True) -> Scene:
+    world, document = Scene(), node()
     status = document["status"]
     status["capacity"] = status["capacity"] | {GPU: str(capacity)}
     status["allocatable"] = status["allocatable"] | {GPU: str(healthy)}

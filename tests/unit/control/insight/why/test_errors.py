@@ -8,7 +8,7 @@ import pytest
 
 from control.insight import why
 from control.registry import REGISTRY
-from tests.unit.control.insight.why.world import World, crashed, node, pod, texts
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts
 
 OBJECTS = """
 {apiVersion: v1, kind: ConfigMap, metadata: {name: files}, data: {app.yaml: a, run.sh: "#!/bin/sh\\r\\n"}}
@@ -32,8 +32,8 @@ def password(key: str) -> dict[str, Any]:
     return {"env": [{"name": "P", "valueFrom": {"secretKeyRef": {"name": "db", "key": key}}}]}
 
 
-def crashing(log: list[str] | None, container: dict[str, Any]) -> World:
-    world = World()
+def crashing(log: list[str] | None, container: dict[str, Any]) -> Scene:
+    world = Scene()
     world.put(OBJECTS)
     volumes = [
         volume for volume in VOLUMES for use in container.get("volumeMounts", ()) if use["name"] == volume["name"]
@@ -110,7 +110,7 @@ def test_an_exit_without_an_error_is_undecided(log: list[str] | None, note: str)
     ],
 )
 def test_a_denial_names_the_binding_that_nearly_allows_it(group: str, role: str, home: str, near_miss: str) -> None:
-    world, rbac = World(), {"apiVersion": "rbac.authorization.k8s.io/v1"}
+    world, rbac = Scene(), {"apiVersion": "rbac.authorization.k8s.io/v1"}
     rules = [{"apiGroups": [group], "resources": ["deployments"], "verbs": ["list"]}]
     world.put({**rbac, "kind": "Role", "metadata": {"name": "reader"}, "rules": rules})
     binding = {

@@ -9,7 +9,7 @@ from control.registry import REGISTRY
 from steersman.clock import rfc3339
 from steersman_common.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.situations import OWNER, RUNNING, WEB, deployed, measured_application, service, spec
-from tests.unit.control.insight.why.world import START, World, crashed, node, pod, texts
+from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod, texts
 
 AGENT = "node:node-1"
 
@@ -20,7 +20,7 @@ def listing(world):
 
 def configured(kind, *values):
     """A pod that crashes after bob gave a key these values, and carol made a harmless edit."""
-    world = World()
+    world = Scene()
     for value in values:
         data = {"MODE": base64.b64encode(value.encode()).decode() if kind == "Secret" else value}
         world.put({"apiVersion": "v1", "kind": kind, "metadata": {"name": "app"}, "data": data}, "user:bob")
@@ -73,7 +73,7 @@ def test_a_secrets_key_is_named_without_its_values():
 
 def rollout(on="node-1", **container):
     """A Deployment whose old pod works, and whose new pod crashes or has no node."""
-    world = World()
+    world = Scene()
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world, "app:1", 1)}
     world.put(pod("old", ready=True, labels=WEB, owner=owner, container={"image": "app:1", **container}), AGENT)
@@ -106,7 +106,7 @@ def test_a_working_replica_shows_the_difference_and_proves_the_patch():
 
 @pytest.mark.parametrize(("log", "undecided"), [([], True), (["cannot connect to web:80"], False)])
 def test_a_failing_dependency_is_the_cause_only_if_the_error_names_it(log, undecided):
-    world = World()
+    world = Scene()
     world.put(service(WEB))
     world.put(pod("server", crashed(137, "OOMKilled"), labels=WEB))
     world.put(pod("client", crashed(1), container={"env": [{"name": "URL", "value": "http://web:80/"}]}))
@@ -117,7 +117,7 @@ def test_a_failing_dependency_is_the_cause_only_if_the_error_names_it(log, undec
 
 
 def test_failing_lookups_come_before_the_probe():
-    world = World()
+    world = Scene()
     world.put(pod(state=RUNNING, container={"args": ["--db=dbb"], "readinessProbe": {"tcpSocket": {"port": 80}}}))
     world.agents.replies[MeasurePod] = {"failed_lookups": {"dbb": 9}}
     world.later(60)
@@ -126,7 +126,7 @@ def test_failing_lookups_come_before_the_probe():
 
 
 def test_a_new_boot_id_explains_a_restart_and_is_no_problem():
-    world = World()
+    world = Scene()
     for boot in "ab":
         world.put(node() | {"status": node()["status"] | {"nodeInfo": {"bootID": boot}}}, AGENT)
         world.later(5)
@@ -157,7 +157,7 @@ def test_a_service_without_pods_is_an_alarm_once_a_program_needs_it():
 
 
 def test_a_claim_that_nothing_mounts_is_a_note():
-    world = World()
+    world = Scene()
     world.put(pod(ready=True, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]))
     assert listing(world).notes[0].cause == "no container mounts volume v (PersistentVolumeClaim data)"
 
@@ -191,14 +191,14 @@ def test_no_part_of_a_secret_is_shown_as_a_port_or_through_an_annotation():
 
 
 def test_a_cordon_is_not_suspected_of_a_crash():
-    world = World()
+    world = Scene()
     for document in (node(), node(unschedulable=True), pod(state=crashed(1))):
         world.put(document)
     assert "Node" not in world.why("Pod", "web").answer
 
 
 def test_a_setting_that_cannot_reach_a_pod_is_not_suspected():
-    world = World()
+    world = Scene()
     owner = {**OWNER, "name": "web-1", "uid": deployed(world)}
     world.change("Deployment", "web", spec=spec(revisionHistoryLimit=5))
     world.put(pod(state=crashed(1), labels=WEB, owner=owner), AGENT)

@@ -13,7 +13,7 @@ from tests.unit.control.insight.why.situations import (
     site,
     with_certificate,
 )
-from tests.unit.control.insight.why.world import World, node, pod
+from tests.unit.control.insight.why.world import Scene, node, pod
 
 EXITED = {"state": {"terminated": {"exitCode": 255, "reason": "Error"}}}
 
@@ -24,7 +24,7 @@ def severities(world):
 
 @pytest.mark.parametrize(("count", "state"), [(1, "fine"), (None, "fine"), (0, "wrong")])
 def test_built_in_services(count, state):
-    world = World()
+    world = Scene()
     metadata, ports = {"name": "ingress", "namespace": "kube-system"}, [proxyservice.ServicePort("TCP", 80, 80)]
     for document in (
         *bootstrap.services("10.96.0.0/16", "10.96.0.10"),
@@ -40,7 +40,7 @@ def test_built_in_services(count, state):
 
 
 def test_a_node_with_custom_conditions():
-    world, document = World(), node()
+    world, document = Scene(), node()
     document["status"]["conditions"].append({"type": "KernelReady", "status": "True"})
     world.put(document)
     assert not severities(world)

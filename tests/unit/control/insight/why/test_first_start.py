@@ -4,7 +4,7 @@ import pytest
 
 from steersman.clock import rfc3339
 from steersman_common.inspections import MeasurePod
-from tests.unit.control.insight.why.world import World, crashed, pod
+from tests.unit.control.insight.why.world import Scene, crashed, pod
 
 VOLUMES = [{"name": "a", "secret": {"secretName": "keys"}}, {"name": "b", "hostPath": {"path": "/srv"}}]
 MOUNTS = [{"name": "a", "mountPath": "/etc/keys"}, {"name": "b", "mountPath": "/var/dtaa"}]
@@ -12,7 +12,7 @@ SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector
 
 
 def failing(line, container, **spec):
-    world = World()
+    world = Scene()
     world.put(pod(state=crashed(1), container=container, **spec))
     world.logs["web"] = [line]
     return world
@@ -43,7 +43,7 @@ def test_a_switch_is_the_cause_only_without_another_suspect(mounts):
 
 @pytest.mark.parametrize("forbidden", [set(), {"pods/exec"}, {"services"}])
 def test_a_ready_pods_lookups_show_its_dependencies_to_those_who_may_see_them(forbidden):
-    world = World()
+    world = Scene()
     world.put(SERVICE)
     world.put(pod(ready=True))
     world.agents.replies[MeasurePod] = {"services": ["db.default.svc"]}
@@ -66,7 +66,7 @@ def test_an_earlier_kill_by_a_probe_does_not_hide_a_crash():
 
 
 def test_a_new_job_does_not_hide_that_the_last_one_failed():
-    world, metadata = World(), {"name": "c", "uid": "c"}
+    world, metadata = Scene(), {"name": "c", "uid": "c"}
     world.put(
         {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {**metadata}, "spec": {"schedule": "0 0 * * *"}}
     )

@@ -11,13 +11,13 @@ from control.insight.why.source import StateSource
 from steersman.types import Event
 from steersman_common.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service
-from tests.unit.control.insight.why.world import World, crashed, node, pod, waiting
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 
 SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}"
 
 
-def broken() -> World:
-    world = World()
+def broken() -> Scene:
+    world = Scene()
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world)}
     reader = {"envFrom": [{"secretRef": {"name": "db"}}]}
@@ -53,7 +53,7 @@ def test_each_problem_has_its_three_parts() -> None:
 
 
 def test_a_lost_node_comes_before_its_pods() -> None:
-    world = World()
+    world = Scene()
     world.put(node(ready=False))
     lost = {"conditions": [{"type": "Ready", "status": "False", "reason": "NodeNotReady"}]}
     world.put(pod("a", status=lost))
@@ -71,9 +71,9 @@ def test_an_incomplete_check_does_not_say_that_all_is_well() -> None:
     assert overview.answer(broken().view(), "other", lambda: False).state == "fine"
 
 
-def with_two_services(address: str, second_target: int | str) -> World:
+def with_two_services(address: str, second_target: int | str) -> Scene:
     """A Deployment that listens on port 8080, behind the Services `first` and `second`."""
-    world = World()
+    world = Scene()
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world, replicas=1)}
     world.change("Deployment", "web", status={"readyReplicas": 1})
@@ -119,9 +119,9 @@ def test_a_namespace_that_is_being_deleted_is_no_problem() -> None:
     assert overview.answer(world.view(), "", lambda: False).state == "waiting"
 
 
-def many(count: int) -> World:
+def many(count: int) -> Scene:
     """Healthy pods, each behind its own Service."""
-    world = World()
+    world = Scene()
     world.put(node())
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 8080),))
     for name in map("web-{}".format, range(count)):

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.control.insight.why.world import World, node, pod, texts
+from tests.unit.control.insight.why.world import Scene, node, pod, texts
 
 REQUESTS = {"container": {"resources": {"requests": {"cpu": "4"}}}}
 
@@ -40,7 +40,7 @@ REQUESTS = {"container": {"resources": {"requests": {"cpu": "4"}}}}
     ],
 )
 def test_a_pending_pod_names_the_rule_that_no_node_fulfils(spec: dict[str, Any], cause: str, remedy: str) -> None:
-    world = World()
+    world = Scene()
     world.put(node(labels={"disk": "hdd"}))
     world.put(pod("other", on="node-1", ready=True, container={"ports": [{"containerPort": 1, "hostPort": 80}]}))
     world.put(pod(on="", **spec))
@@ -51,7 +51,7 @@ def test_a_pending_pod_names_the_rule_that_no_node_fulfils(spec: dict[str, Any],
 
 
 def test_taints_and_cordons_are_named_with_the_command_that_lifts_them() -> None:
-    world = World()
+    world = Scene()
     world.put(node(taints=[{"key": "gpu", "value": "yes", "effect": "NoSchedule"}]))
     world.put(pod(on=""))
     assert "steer taint node node-1 gpu-" in world.why("Pod", "web").remedy
@@ -60,7 +60,7 @@ def test_taints_and_cordons_are_named_with_the_command_that_lifts_them() -> None
 
 
 def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     condition = {"type": "PodScheduled", "status": "False", "message": "0/1 nodes are available: 1 Insufficient cpu."}
     world.put(pod(on="", status={"conditions": [condition]}, **REQUESTS))
@@ -69,7 +69,7 @@ def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() ->
 
 
 def test_why_on_this_node_is_decided_again_on_the_state_at_that_time() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1"))
     world.put(node("node-2", cpu="8", memory="16Gi"))
     created = world.put(pod(on=""))
@@ -82,7 +82,7 @@ def test_why_on_this_node_is_decided_again_on_the_state_at_that_time() -> None:
 
 
 def test_the_only_node_that_suits_is_named_with_what_ruled_out_the_others() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1", cpu="8"))
     world.put(node("node-2"))
     created = world.put(pod(on="", **REQUESTS))
@@ -91,7 +91,7 @@ def test_the_only_node_that_suits_is_named_with_what_ruled_out_the_others() -> N
 
 
 def test_the_node_that_a_volume_ties_a_pod_to_is_named() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1", unschedulable=True))
     world.put(node("node-2"))
     world.put(node("node-3"))
@@ -121,7 +121,7 @@ def test_the_node_that_a_volume_ties_a_pod_to_is_named() -> None:
 
 
 def test_a_selector_that_matches_no_node_comes_before_the_taints_of_most_nodes() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1"))
     for name in ("node-2", "node-3"):
         world.put(node(name, taints=[{"key": "gpu", "effect": "NoSchedule"}]))
@@ -130,7 +130,7 @@ def test_a_selector_that_matches_no_node_comes_before_the_taints_of_most_nodes()
 
 
 def test_a_change_to_another_node_is_not_blamed() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1", labels={"disk": "ssd"}, unschedulable=True))
     world.put(node("node-2"))
     world.put(node("node-2", unschedulable=True))
@@ -154,7 +154,7 @@ def test_a_change_to_another_node_is_not_blamed() -> None:
 def test_a_node_selector_is_not_blamed_when_a_node_matches_it(
     selected: dict[str, Any], container: dict[str, Any], cause: str
 ) -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1", labels={"disk": "ssd"}, **selected))
     world.put(node("node-2"))
     world.put(node("node-3"))
@@ -165,7 +165,7 @@ def test_a_node_selector_is_not_blamed_when_a_node_matches_it(
 
 
 def test_a_recreated_pod_is_not_explained_by_its_predecessor() -> None:
-    world = World()
+    world = Scene()
     world.put(node("node-1"))
     world.put(node("node-2"))
     world.put(pod(on="node-1"), "user:bob")

@@ -6,7 +6,7 @@ import pytest
 
 from steersman_common.checks.health import HOST_CHECK_FAILED
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service
-from tests.unit.control.insight.why.world import World, node, pod
+from tests.unit.control.insight.why.world import Scene, node, pod
 
 PROBLEM = {
     "type": "PodNetworkProblem",
@@ -16,8 +16,8 @@ PROBLEM = {
 }
 
 
-def world_with_a_broken_node(*, ready: bool = True) -> World:
-    world, broken = World(), node(ready=ready)
+def world_with_a_broken_node(*, ready: bool = True) -> Scene:
+    world, broken = Scene(), node(ready=ready)
     broken["status"]["conditions"].append(PROBLEM)
     world.put(broken)
     world.put(node("node-2"))
@@ -48,7 +48,7 @@ def test_the_last_report_of_a_silent_node_is_not_repeated() -> None:
 
 
 def test_a_missing_kernel_feature_is_read_from_the_agents_event() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     world.event("Node", "node-1", HOST_CHECK_FAILED, "kernel: no SCTP. Fix: load it")
     assert "no SCTP" in world.why("Node", "node-1").answer

@@ -9,7 +9,7 @@ import pytest
 from steersman.answers import LogReference
 from steersman.clock import rfc3339
 from steersman_common.inspections import ListSockets, Socket, Sockets
-from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts, waiting
 
 NO_IMAGE = (
     'failed to pull image "docker.io/library/ngnix:1.27": registry r: MANIFEST_UNKNOWN: manifest unknown (HTTP 404)'
@@ -44,7 +44,7 @@ NO_IMAGE = (
     ],
 )
 def test_a_container_that_does_not_start_or_stay_says_why(state: dict[str, Any], cause: str, remedy: str) -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: known}, data: {color: red}}")
     source = {"configMapKeyRef": {"name": "known" if "known" in cause else "settings", "key": "colour"}}
@@ -57,13 +57,13 @@ def test_a_container_that_does_not_start_or_stay_says_why(state: dict[str, Any],
 
 
 def test_a_crash_points_to_the_output_of_the_instance_that_ended() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(state=crashed(1)))
     assert world.why("Pod", "web").log == LogReference(pod="web", container="c", previous=True)
 
 
 def test_an_image_whose_name_is_nearly_right_is_corrected() -> None:
-    world = World()
+    world = Scene()
     there = node()
     there["status"]["images"] = [{"names": ["docker.io/library/nginx:1.27"], "sizeBytes": 1}]
     world.put(there)
@@ -81,7 +81,7 @@ def test_an_image_whose_name_is_nearly_right_is_corrected() -> None:
     ],
 )
 def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message: str, hint: str) -> None:
-    world = World()
+    world = Scene()
     probe = {"readinessProbe": {"httpGet": {"path": "/healthz", "port": 80}}, "ports": [{"containerPort": 8080}]}
     world.put(pod(state={"state": {"running": {}}, "started": True}, container=probe))
     world.event("Pod", "web", "Unhealthy", f"{kind} probe failed: {message}", container="c")
@@ -92,7 +92,7 @@ def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message
 
 
 def test_a_liveness_probe_is_blamed_for_the_restarts_that_it_caused() -> None:
-    world = World()
+    world = Scene()
     probe = {"livenessProbe": {"tcpSocket": {"port": 80}}}
     world.put(pod(state=crashed(137), container=probe))
     world.event("Pod", "web", "Unhealthy", "Liveness probe failed: dial tcp: connection refused", container="c")
@@ -101,7 +101,7 @@ def test_a_liveness_probe_is_blamed_for_the_restarts_that_it_caused() -> None:
 
 
 def test_a_restart_is_explained_by_the_probes_of_the_run_that_was_killed() -> None:
-    world = World()
+    world = Scene()
     state = crashed(137)
     state["lastState"]["terminated"]["startedAt"] = rfc3339(world.now)
     world.put(pod(state=state, container={"livenessProbe": {"httpGet": {"path": "/", "port": 80}}}))
@@ -115,7 +115,7 @@ def test_a_restart_is_explained_by_the_probes_of_the_run_that_was_killed() -> No
 
 @pytest.mark.parametrize("code", [0, 143])
 def test_a_terminating_pod_names_the_container_that_still_runs_and_not_those_that_stopped(code: int) -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     document = pod(state={"state": {"terminated": {"exitCode": code}}})
     document["spec"]["containers"].append({"name": "reloader", "image": "reloader"})
@@ -128,7 +128,7 @@ def test_a_terminating_pod_names_the_container_that_still_runs_and_not_those_tha
 
 
 def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: prod}}")
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: keys, namespace: prod}}")
@@ -142,7 +142,7 @@ def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
 
 
 def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
-    world = World()
+    world = Scene()
     world.put(node(ready=False))
     gone = {"type": "Ready", "status": "False", "reason": "NodeNotReady", "message": "Node node-1 is not heard from."}
     world.put(pod(state={"state": {"running": {}}}, status={"conditions": [gone]}))
@@ -151,7 +151,7 @@ def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
 
 
 def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(ready=True))
     world.later(300)
     answer = world.why("Pod", "web")
@@ -163,14 +163,14 @@ def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
 
 
 def test_an_evicted_pod_says_what_it_did() -> None:
-    world = World()
+    world = Scene()
     why = 'Usage of EmptyDir volume "v" exceeds the limit "1Mi".'
     world.put(pod(status={"phase": "Failed", "reason": "Evicted", "message": why}))
     assert "Pod web was evicted because usage of EmptyDir" in world.why("Pod", "web").answer
 
 
 def test_a_pod_just_begun_is_waited_for() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.event("Pod", "web", "Pulling", 'Pulling image "nginx:1.27"', warning=False)
     answer = world.why("Pod", "web")
@@ -179,7 +179,7 @@ def test_a_pod_just_begun_is_waited_for() -> None:
 
 
 def test_a_secret_that_was_created_after_the_failed_mount_is_not_reported_as_missing() -> None:
-    world = World()
+    world = Scene()
     world.put(pod(state=waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}]))
     world.event("Pod", "web", "FailedMount", 'MountVolume.SetUp failed for volume "k" : secret "keys" not found')
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: keys}}")
@@ -189,7 +189,7 @@ def test_a_secret_that_was_created_after_the_failed_mount_is_not_reported_as_mis
 
 @pytest.mark.parametrize("kind", ["readiness", "liveness", "startup"])
 def test_a_refused_probe_names_the_listening_port_if_the_caller_may_see_it(kind: str) -> None:
-    world = World()
+    world = Scene()
     world.agents.replies[ListSockets] = Sockets((Socket("TCP", "0.0.0.0", 8080),))
     state = crashed(137) if kind == "liveness" else {"state": {"running": {}}, "started": kind == "readiness"}
     world.put(pod(state=state, container={f"{kind}Probe": {"tcpSocket": {"port": 80}}}))
@@ -204,7 +204,7 @@ def test_a_refused_probe_names_the_listening_port_if_the_caller_may_see_it(kind:
 
 
 def test_a_crash_loop_is_explained_while_the_next_container_is_created() -> None:
-    world = World()
+    world = Scene()
     world.put(
         pod(state=crashed(3) | waiting("ContainerCreating"), volumes=[{"name": "k", "secret": {"secretName": "keys"}}])
     )

@@ -4,7 +4,7 @@ import pytest
 
 from steersman_common.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.situations import RUNNING, measured_application, running
-from tests.unit.control.insight.why.world import World, node, pod
+from tests.unit.control.insight.why.world import Scene, node, pod
 
 SYSCTL = (
     'forbidden sysctl: "net.ipv4.ip_forward" not allowlisted: '
@@ -23,7 +23,7 @@ SYSCTL = (
     ],
 )
 def test_a_node_label_is_never_overwritten(key, value, meant, command):
-    world = World()
+    world = Scene()
     world.put(node(labels={"kubernetes.io/arch": "amd64", "disk": "ssd"}))
     world.put(node("node-2", labels={"kubernetes.io/arch": "amd64"}))
     world.put(pod(on="", nodeSelector={key: value}))
@@ -32,7 +32,7 @@ def test_a_node_label_is_never_overwritten(key, value, meant, command):
 
 
 def test_the_taint_of_a_node_condition_is_not_removed():
-    world = World()
+    world = Scene()
     world.put(node(taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]))
     world.put(pod(on=""))
     assert world.why("Pod", "web").command == "steer why node/node-1"

@@ -8,11 +8,11 @@ import pytest
 
 from steersman_common.inspections import ListSockets, Outcome, Socket, Sockets
 from tests.unit.control.insight.why.situations import WEB, service
-from tests.unit.control.insight.why.world import World, node, pod, texts, waiting
+from tests.unit.control.insight.why.world import Scene, node, pod, texts, waiting
 
 
 def test_a_selector_that_no_pod_has_is_compared_with_the_nearest_pod() -> None:
-    world = World()
+    world = Scene()
     world.put(pod("web-1", ready=True, labels={"app": "web", "tier": "front"}))
     world.put(service({"app": "wbe"}))
     answer = world.why("Service", "web")
@@ -24,7 +24,7 @@ def test_a_selector_that_no_pod_has_is_compared_with_the_nearest_pod() -> None:
 
 
 def test_pods_in_another_namespace_and_workloads_scaled_to_nothing_are_found() -> None:
-    world = World()
+    world = Scene()
     world.put("{apiVersion: v1, kind: Namespace, metadata: {name: prod}}")
     elsewhere = pod("web-1", ready=True, labels=WEB)
     elsewhere["metadata"]["namespace"] = "prod"
@@ -38,7 +38,7 @@ def test_pods_in_another_namespace_and_workloads_scaled_to_nothing_are_found() -
 
 
 def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     world.put(pod("web-1", waiting("InvalidImageName"), labels=WEB, container={"image": "Nginx"}))
     world.put(service(WEB))
@@ -62,7 +62,7 @@ def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
     ],
 )
 def test_a_port_that_leads_nowhere_is_reported(target: int | str, socket: Socket | None, cause: str) -> None:
-    world = World()
+    world = Scene()
     if socket is not None:
         world.agents.replies[ListSockets] = Sockets((socket,), {int(target): Outcome.REFUSED})
     world.put(pod("web-1", ready=True, labels=WEB, container={"ports": [{"name": "web", "containerPort": 8080}]}))
@@ -76,7 +76,7 @@ def test_a_port_that_leads_nowhere_is_reported(target: int | str, socket: Socket
 
 
 def test_a_policy_that_lets_nobody_in_is_named_and_one_client_can_be_asked_about() -> None:
-    world = World()
+    world = Scene()
     world.put(pod("web-1", ready=True, labels=WEB, status={"podIP": "10.0.0.1"}))
     world.put(pod("shell", on="node-2", ready=True, status={"podIP": "10.0.0.2"}))
     world.put(service(WEB))
@@ -111,7 +111,7 @@ def test_a_policy_that_lets_nobody_in_is_named_and_one_client_can_be_asked_about
     ],
 )
 def test_an_ingress_names_its_missing_class_service_or_port(spec: dict[str, Any], cause: str) -> None:
-    world = World()
+    world = Scene()
     world.put(pod("web-1", ready=True, labels=WEB))
     world.put(service(WEB))
     backend = {"service": {"name": spec.pop("service", "web"), "port": {"number": spec.pop("port", 80)}}}
@@ -133,7 +133,7 @@ def test_an_ingress_names_its_missing_class_service_or_port(spec: dict[str, Any]
 def test_a_selector_is_suggested_only_for_an_unambiguous_typo(
     selector: dict[str, str], apps: list[str], suggested: str
 ) -> None:
-    world = World()
+    world = Scene()
     for app in apps:
         world.put(pod(app, ready=True, labels={"app": app}))
     world.put(service(selector))
@@ -146,7 +146,7 @@ def test_a_selector_is_suggested_only_for_an_unambiguous_typo(
 
 
 def test_a_second_family_that_the_pods_lack_does_not_concern_an_ingress_or_hide_a_worse_fault() -> None:
-    world = World()
+    world = Scene()
     world.put(pod("web-1", ready=True, labels=WEB, status={"podIP": "10.0.0.1"}))
     world.put(service(WEB, ipFamilies=["IPv4", "IPv6"]))
     spec = {"ingressClassName": "steersman", "defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}

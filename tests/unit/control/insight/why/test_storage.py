@@ -8,7 +8,7 @@ import pytest
 
 from control.views import kinds as views
 from steersman_common import localvolumes as local
-from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
+from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts, waiting
 
 CLAIM = "PersistentVolumeClaim"
 MOUNTED: dict[str, Any] = {
@@ -18,8 +18,8 @@ MOUNTED: dict[str, Any] = {
 RESTORE = "steer backup restore --claim default/notes"
 
 
-def with_claim(used: int = 10, *, enforced: bool = True, expandable: bool = True, **status: Any) -> World:
-    world = World()
+def with_claim(used: int = 10, *, enforced: bool = True, expandable: bool = True, **status: Any) -> Scene:
+    world = Scene()
     world.put(f"""
         apiVersion: storage.k8s.io/v1
         kind: StorageClass
@@ -34,7 +34,7 @@ def with_claim(used: int = 10, *, enforced: bool = True, expandable: bool = True
     return world
 
 
-def add_volume(world: World, policy: str = "Delete") -> None:
+def add_volume(world: Scene, policy: str = "Delete") -> None:
     annotations = {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: "node-1"}
     on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]}]}
     spec = {
@@ -79,7 +79,7 @@ def test_a_pending_resize_asks_for_a_new_pod(used: int) -> None:
 
 
 def test_an_eviction_names_the_setting_to_change() -> None:
-    world, message = World(), 'Usage of EmptyDir volume "v" exceeds the limit "1Mi".'
+    world, message = Scene(), 'Usage of EmptyDir volume "v" exceeds the limit "1Mi".'
     volumes = [{"name": "v", "emptyDir": {"sizeLimit": "1Mi"}}]
     world.put(pod(status={"phase": "Failed", "reason": "Evicted", "message": message}, volumes=volumes))
     assert "volumes[v].emptyDir.sizeLimit=1Mi" in world.why("Pod", "web").cause
@@ -106,7 +106,7 @@ def test_after_a_drain_the_volume_can_be_moved(others: int) -> None:
 
 
 def test_no_advice_deletes_a_node() -> None:
-    world = World()
+    world = Scene()
     world.put(node(ready=False))
     world.put(pod(status={"conditions": [{"type": "Ready", "status": "False", "reason": views.NODE_NOT_READY}]}))
     assert "steer why node/node-1" in world.why("Pod", "web").remedy
@@ -117,7 +117,7 @@ def test_no_advice_deletes_a_node() -> None:
 
 @pytest.mark.parametrize("container", [{"ready": True}, {"state": crashed(1)}])
 def test_a_pod_whose_volume_turned_read_only_is_not_blamed_or_called_healthy(container: dict[str, Any]) -> None:
-    world = World()
+    world = Scene()
     condition = {"type": "ReadOnly", "status": "True", "message": "The file system had errors"}
     status = {"phase": "Bound", "conditions": [condition]}
     world.put({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "status": status})

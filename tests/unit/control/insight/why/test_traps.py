@@ -9,7 +9,7 @@ import pytest
 
 from steersman.clock import rfc3339
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed
-from tests.unit.control.insight.why.world import START, World, node, pod, texts
+from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
 Document = dict[str, Any]
 FROM_KEY = {"env": [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "a"}}}]}
@@ -23,7 +23,7 @@ def settings(**data: str) -> Document:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": data}
 
 
-def running_deployment(world: World, state: Document | None = None, **more: Any) -> None:
+def running_deployment(world: Scene, state: Document | None = None, **more: Any) -> None:
     world.put(node())
     owner = {**OWNER, "name": "web-1", "uid": deployed(world, replicas=1)}
     world.put(pod("web-1-a", state, ready=True, labels=WEB, owner=owner, **more))
@@ -44,7 +44,7 @@ def running_deployment(world: World, state: Document | None = None, **more: Any)
 def test_configuration_is_outdated_only_if_the_container_reads_it_once(
     container: Document, data: dict[str, str], rule: str
 ) -> None:
-    world = World()
+    world = Scene()
     world.put(settings(a="1", b="1"))
     running_deployment(world, container=container, volumes=VOLUMES)
     world.later(60)
@@ -62,7 +62,7 @@ def test_configuration_is_outdated_only_if_the_container_reads_it_once(
 
 
 def test_a_killed_child_process_is_found_behind_a_ready_pod() -> None:
-    world = World()
+    world = Scene()
     running_deployment(world, container={"resources": {"limits": {"memory": "24Mi"}}})
     world.later(30)
     world.event("Pod", "web-1-a", "OOMKilling", "A process was OOM-killed", container="c")
@@ -73,7 +73,7 @@ def test_a_killed_child_process_is_found_behind_a_ready_pod() -> None:
 
 
 def test_a_ready_container_is_in_a_crash_loop_until_it_outlives_its_previous_run() -> None:
-    world = World()
+    world = Scene()
     ended = {"exitCode": 1, "startedAt": rfc3339(START - dt.timedelta(seconds=30)), "finishedAt": rfc3339(START)}
     running_deployment(world, {"restartCount": 5, "lastState": {"terminated": ended}})
     world.later(20)
@@ -85,7 +85,7 @@ def test_a_ready_container_is_in_a_crash_loop_until_it_outlives_its_previous_run
 
 
 def test_reboots_are_no_crash_loop() -> None:
-    world = World()
+    world = Scene()
     ended = {
         "exitCode": 137,
         "reason": "ContainerStatusUnknown",
@@ -99,7 +99,7 @@ def test_reboots_are_no_crash_loop() -> None:
 
 
 def test_a_rollout_is_not_stuck_while_its_new_pod_may_be_starting() -> None:
-    world = World()
+    world = Scene()
     running_deployment(world)
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}
     annotations = {"deployment.kubernetes.io/revision": "2"}
@@ -120,7 +120,7 @@ def test_a_rollout_is_not_stuck_while_its_new_pod_may_be_starting() -> None:
     [(29, 0, False), (30, 0, False), (31, 0, True), (40, 35, False), (91, 35, True)],
 )
 def test_a_run_is_missed_when_it_was_due_under_the_current_schedule(minutes: int, changed: int, missed: bool) -> None:
-    world = World()
+    world = Scene()
     annotations = {"steersman.io/schedule-changed": rfc3339(START + dt.timedelta(minutes=changed))}
     spec = {"schedule": "30 * * * *", "startingDeadlineSeconds": 5}
     metadata = {"name": "report", "annotations": annotations}
@@ -132,7 +132,7 @@ def test_a_run_is_missed_when_it_was_due_under_the_current_schedule(minutes: int
 
 
 def test_a_preempted_pod_names_the_pod_that_took_its_place() -> None:
-    world = World()
+    world = Scene()
     created = world.put(pod("urgent", priority=1000) | {"metadata": {"name": "urgent", "uid": "uid-urgent"}})
     disruption = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
     world.put(pod("batch", status={"conditions": [disruption]}))
@@ -141,13 +141,13 @@ def test_a_preempted_pod_names_the_pod_that_took_its_place() -> None:
 
 
 def test_a_template_that_names_an_absent_node_is_the_cause_even_without_pods() -> None:
-    world = World()
+    world = Scene()
     deployed(world, template={"metadata": {"labels": WEB}, "spec": {"nodeName": "worker-7"}})
     assert world.why("Deployment", "web").cause.startswith("its nodeName is worker-7, and that node does not exist")
 
 
 def test_a_terminating_namespace_names_the_object_that_holds_it() -> None:
-    world = World()
+    world = Scene()
     deleted = {"deletionTimestamp": rfc3339(START)}
     world.put(settings())
     world.change("ConfigMap", "settings", metadata={"finalizers": ["example.com/cleanup"], **deleted})

@@ -9,10 +9,10 @@ from control.insight import why
 from steersman.answers import Answer
 from steersman_common.inspections import FindRoute, Response, Routing, SendRequest, Url
 from tests.unit.control.insight.why.situations import DAY, ROUTING, site, with_certificate
-from tests.unit.control.insight.why.world import START, World, texts
+from tests.unit.control.insight.why.world import START, Scene, texts
 
 
-def ask(world: World, url: str = "https://shop.example/cart") -> Answer:
+def ask(world: Scene, url: str = "https://shop.example/cart") -> Answer:
     return why.answer_url(world.view(), Url.parse(url), "default")
 
 

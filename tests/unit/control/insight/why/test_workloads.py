@@ -6,11 +6,11 @@ import pytest
 
 from steersman.clock import rfc3339
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, spec
-from tests.unit.control.insight.why.world import START, World, node, pod, texts, waiting
+from tests.unit.control.insight.why.world import START, Scene, node, pod, texts, waiting
 
 
 def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_template() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     uid = deployed(world)
     world.put(
@@ -65,7 +65,7 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
     ],
 )
 def test_pods_that_the_api_refuses_name_the_rule_behind_it(message: str, cause: str, remedy: str) -> None:
-    world = World()
+    world = Scene()
     world.put(
         """
         apiVersion: admissionregistration.k8s.io/v1
@@ -90,7 +90,7 @@ def test_pods_that_the_api_refuses_name_the_rule_behind_it(message: str, cause: 
 
 
 def test_a_workload_scaled_to_nothing_or_paused_says_who_did_it() -> None:
-    world = World()
+    world = Scene()
     deployed(world)
     world.change("Deployment", "web", spec=spec(replicas=0))
     answer = world.why("Deployment", "web")
@@ -101,7 +101,7 @@ def test_a_workload_scaled_to_nothing_or_paused_says_who_did_it() -> None:
 
 
 def test_a_daemon_set_that_suits_no_node_says_which_labels_it_wants() -> None:
-    world = World()
+    world = Scene()
     world.put(node())
     body = spec()
     body["template"]["spec"]["nodeSelector"] = {"disk": "ssd"}
@@ -110,7 +110,7 @@ def test_a_daemon_set_that_suits_no_node_says_which_labels_it_wants() -> None:
 
 
 def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
-    world = World()
+    world = Scene()
     job = {"suspend": True, "selector": {"matchLabels": WEB}, "template": spec()["template"]}
     world.put({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": job})
     assert "is not running because it is suspended" in world.why("Job", "j").answer
@@ -139,7 +139,7 @@ def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
     ],
 )
 def test_an_autoscaler_that_does_not_scale_says_why(conditions: list[tuple[str, ...]], cause: str) -> None:
-    world = World()
+    world = Scene()
     if "does not exist" not in cause:
         deployed(world)
         world.put(pod("web-1-a", ready=True, labels=WEB))
@@ -174,7 +174,7 @@ QUOTA = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: small}, spec: {h
     ],
 )
 def test_a_refusal_whose_cause_is_gone_is_reported_as_fixed(message: str, fix: str) -> None:
-    world = World()
+    world = Scene()
     world.put(QUOTA % 2)
     deployed(world)
     world.event("ReplicaSet", "web-1", "FailedCreate", message)
@@ -186,7 +186,7 @@ def test_a_refusal_whose_cause_is_gone_is_reported_as_fixed(message: str, fix: s
 
 
 def test_a_webhook_counts_as_removed_only_if_the_caller_can_see_that() -> None:
-    world = World()
+    world = Scene()
     deployed(world)
     kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration"}
     world.put({**kind, "metadata": {"name": "guard"}, "webhooks": [{"name": "check", "clientConfig": {}}]})
@@ -198,7 +198,7 @@ def test_a_webhook_counts_as_removed_only_if_the_caller_can_see_that() -> None:
 
 
 def test_a_change_of_many_fields_is_not_blamed_on_an_earlier_one() -> None:
-    world = World()
+    world = Scene()
     deployed(world)
     world.change("Deployment", "web", spec=spec("nginx", 3))
     metadata = {"labels": {"a": "b"}, "annotations": {"a": "b"}}

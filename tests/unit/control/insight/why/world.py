@@ -28,7 +28,7 @@ START = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 ALICE = "user:alice"
 
 
-class World:
+class Scene:
     """Documents are stored as they are, at the current time, each by somebody."""
 
     def __init__(self) -> None:
