@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, settings
 from tests import groups
 from tests.check import needs
 from tests.check.parts import ROOT
-from tests.patience import TEST_S
+from tests.support.patience import TEST_S
 
 # Unit tests are not retried, so neither chance nor a busy machine may decide their result.
 settings.register_profile("steersman", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
@@ -25,7 +25,7 @@ pytest.register_assert_rewrite(
     "tests.e2e.mesh",
     "tests.kubectl.player",
     "tests.provisioning.commands",
-    "tests.support",
+    "tests.support.kinds",
 )
 
 

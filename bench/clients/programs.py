@@ -17,7 +17,7 @@ from typing import Any
 from bench.harness import CLOCK, Figure, at_most, client_environment, running_lab
 from steersman import Client
 from steersman.models import ConfigMap, Deployment, Namespace, ObjectMeta
-from tests.sdkexamples import MANIFEST, example_under
+from tests.support.sdkexamples import MANIFEST, example_under
 
 TASKS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 PEERS = "lightkube", "kr8s", "kubernetes", "kopf"

@@ -91,7 +91,7 @@ def _run_step(suite: Suite, step: str, environment: dict[str, str]) -> bool:
         run.command = pytest(step, *plan.ignored(), *(part.options if part else ()))
         run.fenced = part is not None and part.machine
         if part and part.labs:
-            from tests.claims import clear_abandoned
+            from tests.support.claims import clear_abandoned
 
             clear_abandoned()
     together([run], time.monotonic())

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.check.markers import on_demand
 from tests.check.parts import LINT, NEEDS_PRIVILEGES, PARTIAL, PARTS
 from tests.check.runs import Run, pytest, together
-from tests.patience import GAUGE, RETRY
+from tests.support.patience import GAUGE, RETRY
 
 FOLDER = Path("build") / "check"  # for the logs
 MAX_RETRIES = 3  # tests in one check; more failures than these have a common cause
@@ -68,7 +68,7 @@ def main(words: list[str]) -> int:
     began = time.monotonic()
     say(f"the noise gauge says {os.environ[GAUGE]} s; all output is in {FOLDER}/")
     if any(PARTS[name].labs for name in selection if name != LINT):
-        from tests.claims import clear_abandoned
+        from tests.support.claims import clear_abandoned
 
         clear_abandoned()  # here, because a run cannot see the processes and network namespaces outside its own
     done: list[Run] = []

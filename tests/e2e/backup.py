@@ -17,7 +17,7 @@ from lab.drill.applications import stateful_set
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
 from tests.e2e.raised import Document, Lab, eventually
-from tests.ports import free_ports
+from tests.support.ports import free_ports
 
 IMAGE, NAMESPACE, POD = "postgres:local", "shop", "db-0"
 ROWS = 200_000

@@ -25,11 +25,11 @@ from pathlib import Path
 from lab.images import MANIFEST_TYPE, File, build, busybox_files
 from steersman_cli.images.archives import ArchiveWriter
 from steersman_common.images.reference import parse
-from tests.copies import quick_steer
 from tests.e2e import dockerengine, labs
 from tests.e2e.raised import Lab
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.copies import quick_steer
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 CASES = Path(__file__).parent / "compose" / "docker"
 DOCKER_COMPOSE = Path(sys.executable).with_name("docker-compose")

@@ -21,10 +21,10 @@ from lab.drill.requests import uptime, visitor
 from lab.topology import GRPC_PORT, Topology
 from steersman import ApiError, Client
 from steersman.types import KubeObject, Node, Pod
-from tests.claims import Claim, clear_abandoned, own_name
-from tests.copies import quick_steer
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.claims import Claim, clear_abandoned, own_name
+from tests.support.copies import quick_steer
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 # Imported here for the tests.
 __all__ = ("BUSYBOX", "FRONTEND", "Document", "deployment", "pod", "service", "uptime", "visitor")

@@ -17,7 +17,7 @@ from steersman_cli.volumes.listing import Volume, list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_common import localvolumes as local
 from tests.e2e.raised import Document, Lab, eventually
-from tests.restic import create_repository
+from tests.support.restic import create_repository
 
 HOOK = "{}.hook.backup.velero.io/command"
 

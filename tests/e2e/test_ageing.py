@@ -19,7 +19,7 @@ from tests.e2e.ageing import probe
 from tests.e2e.ageing.events import KINDS, Events, faketime
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 EVENTS = os.environ.get("STEERSMAN_AGEING", "new_address,renewal,new_interface,clock_jump")
 SEED = int(os.environ.get("STEERSMAN_AGEING_SEED", "1"))

@@ -17,7 +17,7 @@ from steersman import ApiError, Client
 from steersman.types import Node
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT, Lab, eventually, pod
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("certificates"), pytest.mark.timeout(1800)]
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"

@@ -26,7 +26,7 @@ from control.ca import files
 from control.insight.targets import ROLES
 from steersman.clock import SystemClock
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod, service
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 TOOLS = ROOT / ".tools"
 # Prometheus' discovery and scraping by its configuration file. Debian's own Prometheus is built without Kubernetes' discovery.

@@ -21,7 +21,17 @@ ATTACHMENT = "storage.k8s.io/v1/VolumeAttachment"
 
 def daemon(name: str, data: Path) -> dict[str, Any]:
     """The tests' driver on every node. Its image is the machine's Python, which lies in folders of the host."""
-    command = [sys.executable, "-m", "tests.csi_driver", "--name", name, "--node", "$(NODE)", "--data", str(data)]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.support.csi_driver",
+        "--name",
+        name,
+        "--node",
+        "$(NODE)",
+        "--data",
+        str(data),
+    ]
     where = {"/usr": "/usr", "/lib": "/usr/lib", "/lib64": "/usr/lib64", str(ROOT): str(ROOT), str(data): str(data)}
     volumes = [{"name": f"v{n}", "hostPath": {"path": path}} for n, path in enumerate(where.values())]
     mounts = [{"name": f"v{n}", "mountPath": path} for n, path in enumerate(where)]

@@ -22,7 +22,7 @@ from steersman.types import Node, Pod
 from tests.e2e.labs import assert_nothing_left, raised
 from tests.e2e.outages import Outages
 from tests.e2e.raised import STEER, Lab, deployment, eventually, pod, service, uptime, visitor
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 MEMBER_READ = """
 import json, sys

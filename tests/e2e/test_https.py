@@ -12,7 +12,7 @@ from lab import cluster, faults
 from lab.topology import Topology
 from tests.e2e.raised import STEER, eventually
 from tests.e2e.workstation import workstation
-from tests.ports import free_ports
+from tests.support.ports import free_ports
 from tests.world import NGINX_PAGE, names
 from tests.world.pebble import pebble
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from steersman.types import Pod
 from tests.e2e.raised import STEER, Lab, eventually, pod
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # Run in a pod's network namespace with the files that its container sees: busybox has no TLS.

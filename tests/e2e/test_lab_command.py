@@ -16,7 +16,7 @@ import yaml
 
 from lab import cgroups, network
 from tests.e2e.raised import STEER, Lab, deployment, eventually, own_topology, pod
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 BALANCER = " lab-balancer "
 

@@ -18,7 +18,7 @@ import pytest
 
 from steersman.types import Service
 from tests.e2e.raised import FRONTEND, STEER, Lab, eventually, pod, visitor
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 GUESTBOOK = "examples/guestbook/"
 FRONTENDS = "tier=frontend"

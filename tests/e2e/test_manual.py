@@ -1,4 +1,4 @@
-"""The commands of the README, the tutorial and the guides work as they stand. `tests/manual.py` says how pages mark them.
+"""The commands of the README, the tutorial and the guides work as they stand. `tests/support/manual.py` says how pages mark them.
 
 A user with sudo types them on the workstation of a test world. All pages share one lab.
 """
@@ -21,11 +21,11 @@ import pytest
 from lab import images
 from lab.topology import Topology
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
-from tests import copies
 from tests.e2e.raised import ROOT, STEER
 from tests.e2e.workstation import UID, USER, Workstation, workstation
-from tests.manual import PAGES, Block, blocks
-from tests.patience import PATIENCE_S, wait_until
+from tests.support import copies
+from tests.support.manual import PAGES, Block, blocks
+from tests.support.patience import PATIENCE_S, wait_until
 from tests.world import names
 
 REPEAT_S = 0.5

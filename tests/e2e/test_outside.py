@@ -7,7 +7,7 @@ import urllib.request
 
 from steersman.types import Service
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 def page(address: str, port: int) -> str:

@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 from tests.e2e.raised import STEER, Lab, eventually
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 CHART = "./examples/chart"
 

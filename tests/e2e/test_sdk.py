@@ -14,8 +14,8 @@ import pytest
 
 from steersman import ApiError, AsyncClient, Client, models, types
 from tests.e2e.raised import BUSYBOX
-from tests.patience import PATIENCE_S, wait_until
-from tests.sdkexamples import EXAMPLES, MANIFEST
+from tests.support.patience import PATIENCE_S, wait_until
+from tests.support.sdkexamples import EXAMPLES, MANIFEST
 
 OUTPUTS = (
     "^$",

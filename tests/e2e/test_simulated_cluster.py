@@ -18,7 +18,7 @@ from steersman.controller._process import serve
 from steersman.models import ConfigMap, Deployment, Model, ObjectMeta, Pod, Resource, Service, field
 from steersman.testing import simulated_cluster
 from tests.e2e.raised import BUSYBOX
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Door(Resource, api_version="parity.example.com/v1"):

@@ -12,9 +12,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from lab.uplink.nodes import IMAGE_CACHE
-from tests.claims import Claim, clear_abandoned, own_name
 from tests.e2e.raised import ROOT, STEER
-from tests.patience import PATIENCE_S
+from tests.support.claims import Claim, clear_abandoned, own_name
+from tests.support.patience import PATIENCE_S
 from tests.world import World
 
 USER, UID = "tester", 61234

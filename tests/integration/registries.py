@@ -21,8 +21,8 @@ from control.ca.certificates import CertificateAuthority
 from lab import images
 from lab.images import Blob, BuiltImage
 from steersman.clock import SystemClock
-from tests.patience import wait_until
-from tests.ports import free_ports
+from tests.support.patience import wait_until
+from tests.support.ports import free_ports
 
 LOGIN = "Basic " + base64.b64encode(b"jo:secret").decode()
 IDENTITY_TOKEN = "refresh-me"

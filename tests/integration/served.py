@@ -16,9 +16,9 @@ from control.ca import files
 from control.config.member import MemberConfig
 from control.member.member import Member
 from steersman.clock import SystemClock, SystemEntropy
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
 from tests.support.kubeconfig import write_kubeconfig
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 CLOCK = SystemClock()
 

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ECHOES = """
 import asyncio, time, grpc

@@ -19,9 +19,9 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, NamedTuple, NoReturn
 
-from tests.copies import import_commands
 from tests.interruptions.steps import Fault, Injector, Point
-from tests.patience import wait_until
+from tests.support.copies import import_commands
+from tests.support.patience import wait_until
 
 # The arguments of `steer`, or a module-level function (or a `functools.partial` of one). It may return an exit status.
 Command = Sequence[str | Path] | Callable[[], object]

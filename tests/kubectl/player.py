@@ -15,7 +15,7 @@ from steersman.clock import SystemEntropy
 from tests.e2e.raised import BUSYBOX, ROOT, Lab
 from tests.kubectl.transcripts import Command, File, mismatch, parse
 from tests.kubectl.versions import Kubectl
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 POLL_S = 0.2  # between looks at whether anything was written
 UNWRITTEN_S = 1.0  # what is no object (logs, measurements, what a container does) is looked at this often

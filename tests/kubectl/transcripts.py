@@ -41,7 +41,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 _AGE: Final = r"(?:\d+y)?(?:\d+d)?(?:\d+h)?(?:\d+m)?(?:\d+s)?(?:\d+ms)?(?<=[ydhms])"
 PLACEHOLDERS: Final = {

@@ -20,7 +20,7 @@ from tests.integration.envoy.conftest import Node
 from tests.nginx import template
 from tests.nginx.cases import SCENARIOS, Request, Scenario, Site
 from tests.nginx.wire import SERVICES, Backends, Observation, exchange
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 TOOLS = Path(__file__).parents[2] / ".tools"
 USERS = b"ann:$apr1$saltsalt$LrttParrLPdxvgutaSXWJ0"  # the password is "secret"

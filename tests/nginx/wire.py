@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from tests.nginx.cases import Request
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 SERVICES = {"web": (8001,), "other": (8002,), "guard": (8003,), "down": (8004,), "flaky": (8005, 8006)}
 # They concern one connection, or say which software sent an error page.

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from lab import cgroups, network
-from tests.claims import Claim, clear_abandoned
 from tests.provisioning.plays import PLAY_S, ROOT, Site
+from tests.support.claims import Claim, clear_abandoned
 
 if os.geteuid() != 0:
     collect_ignore_glob = ["test_*"]

@@ -27,10 +27,10 @@ import yaml
 from lab.balancer import enter_network
 from lab.registry_images import in_thread
 from lab.topology import Host, Topology
-from tests.claims import own_name
 from tests.e2e.raised import eventually
-from tests.patience import PATIENCE_S
 from tests.provisioning.bare_hosts import BareLab
+from tests.support.claims import own_name
+from tests.support.patience import PATIENCE_S
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASE = ROOT / "build" / "steersman-release.tar.gz"

@@ -14,8 +14,8 @@ import pytest
 from control.ca.files import PkiFolder
 from node.controlplane.credentials import certificate_request
 from steersman.clock import SystemClock
-from tests.patience import PATIENCE_S
 from tests.provisioning.plays import ROOT, Site, another_release
+from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
 HOSTS = (3, 3)

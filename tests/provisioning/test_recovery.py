@@ -14,7 +14,7 @@ from tests.e2e.composecomparison import write_images
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join
 from tests.provisioning.plays import COMMAND_S, RELEASE, Site
-from tests.restic import create_repository
+from tests.support.restic import create_repository
 
 pytestmark = [
     pytest.mark.suite("recovery"),

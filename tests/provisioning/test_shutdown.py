@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from tests.e2e.raised import eventually
-from tests.patience import PATIENCE_S
 from tests.provisioning.plays import Site
+from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("ansible"), pytest.mark.timeout(3600)]
 HOSTS = (1, 1)

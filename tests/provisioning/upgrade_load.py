@@ -15,8 +15,8 @@ from lab.topology import Host
 from steersman import ApiError, Client
 from steersman.types import Pod
 from tests.e2e.raised import eventually
-from tests.patience import PATIENCE_S
 from tests.provisioning.plays import WEBSITE, Site
+from tests.support.patience import PATIENCE_S
 
 NAMESPACE, NODE_PORT = "default", 30080
 PAUSE_S = 0.25

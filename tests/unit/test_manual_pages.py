@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.manual import PAGES, ROOT, RULES, blocks
+from tests.support.manual import PAGES, ROOT, RULES, blocks
 
 
 @pytest.mark.parametrize("page", PAGES)

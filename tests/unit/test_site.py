@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.manual import ROOT
+from tests.support.manual import ROOT
 
 VALID_LINKS = "[a](../README.md#the---offline-flag) [b](../scripts/site_hooks.py) [c](../scripts)"
 

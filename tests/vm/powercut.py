@@ -22,7 +22,7 @@ from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned
 from steersman_common.localvolumes import SIZE, WATCHED
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 CUTS = 5
 SIZES = {"reserved": "256Mi", "sparse": "2Gi", WATCHED: "256Mi"}  # the last is a plain directory

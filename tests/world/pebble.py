@@ -10,8 +10,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.patience import wait_until
-from tests.ports import free_ports
+from tests.support.patience import wait_until
+from tests.support.ports import free_ports
 
 PROGRAMS = Path(__file__).resolve().parents[2] / ".tools" / "pebble" / "usr" / "bin"  # by scripts/setup --dev
 BLOCKED_HOST = "forbidden.example"  # pebble refuses to issue for it

@@ -20,7 +20,7 @@ from textwrap import indent
 from tests.e2e.datahistories.cluster import GONE, NO_DATA, WAITING, SmallDiskLab
 from tests.e2e.raised import eventually
 from tests.interruptions import Result, run
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 @dataclass

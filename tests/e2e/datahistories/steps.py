@@ -38,7 +38,7 @@ from tests.e2e.datahistories.cluster import (
 from tests.e2e.datahistories.model import Model, Report
 from tests.e2e.raised import BUSYBOX, Document
 from tests.interruptions import Result
-from tests.restic import create_repository
+from tests.support.restic import create_repository
 
 CLASSES = {"db": "local", "files": "local-path"}  # the application's claims: a disk image and a directory
 CHART = Path(__file__).with_name("chart")

@@ -13,7 +13,7 @@ from steersman import config
 from steersman.clock import SystemEntropy
 from steersman_cli import https
 from tests.e2e.raised import Document, Lab, eventually
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Team:

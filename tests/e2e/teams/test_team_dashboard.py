@@ -11,10 +11,10 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from tests.browser import new_page, steer_ui
 from tests.e2e.raised import BUSYBOX, Lab, deployment, eventually
 from tests.e2e.teams.team import Team
-from tests.patience import PATIENCE_S
+from tests.support.browser import new_page, steer_ui
+from tests.support.patience import PATIENCE_S
 
 REVISION = "deployment.kubernetes.io/revision"
 SCRIPT = 'echo "mode is $MODE <b>"; [ $MODE = good ] || exit 1; echo serving; exec sleep 1000'

@@ -23,8 +23,8 @@ from control.ingress.acme.storage import Storage
 from steersman import ApiError
 from steersman.types.proxy import ProxyHost
 from tests.integration.served import CLOCK, InProcessCluster
-from tests.patience import until
-from tests.ports import free_ports
+from tests.support.patience import until
+from tests.support.ports import free_ports
 from tests.world.pebble import BLOCKED_HOST, pebble
 
 LIFETIME_S = 18

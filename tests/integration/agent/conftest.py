@@ -37,9 +37,9 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.types import Pod
-from tests.fake_runtime import FakeRuntime
-from tests.patience import PATIENCE_S
-from tests.ports import free_run
+from tests.support.fake_runtime import FakeRuntime
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_run
 
 
 async def eventually(condition: Callable[[], Any], what: str = "the condition", seconds: float = PATIENCE_S) -> Any:

@@ -18,8 +18,8 @@ from node.nodestatus import Observer
 from node.plugins.sockets import open_channel
 from node.runtime.interface import ContainerSpec, Device, Mount
 from steersman.types import Node
-from tests.device_plugin import RESOURCE, Plugin, register
 from tests.integration.agent.conftest import Host, Plane, eventually
+from tests.support.device_plugin import RESOURCE, Plugin, register
 
 
 class DeviceHost(Host):

@@ -6,7 +6,7 @@ from control.member import bootstrap
 from control.ranges.dualstack import Ipv6Ranges
 from steersman.types import Node, Pod
 from steersman_common.ipfamilies import family_of
-from tests.patience import until
+from tests.support.patience import until
 
 
 async def test_the_node_gains_a_range_and_only_new_pods_gain_an_address(plane, host):

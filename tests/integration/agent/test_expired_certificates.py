@@ -27,7 +27,7 @@ from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
 from steersman.transport import GrpcTransport
 from steersman.types import Node
-from tests.hostclock import HostClock
+from tests.support.hostclock import HostClock
 
 NAME = "node-1"
 

@@ -12,7 +12,7 @@ import pytest
 from control.ca.files import create_ca, create_member
 from steersman.clock import ManualClock
 from steersman.types import Node
-from tests.patience import until
+from tests.support.patience import until
 
 REFUSAL = "belongs to a different cluster"
 

@@ -19,7 +19,7 @@ from dbus_fast.aio import MessageBus
 
 from node.pressure.logind import DROP_IN, Logind
 from node.pressure.shutdown import InhibitorError
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, wait_until
 
 LOGIND = ("org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager")
 SYSTEMD = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager")

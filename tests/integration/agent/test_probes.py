@@ -21,7 +21,7 @@ from node.pods.probes import Target, check, notify
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
 from steersman_common import httpserver
-from tests.fake_runtime import FakeRuntime
+from tests.support.fake_runtime import FakeRuntime
 
 
 def probe(**action: Any) -> Probe:

@@ -15,7 +15,7 @@ from steersman.errors import ApiError
 from steersman.types import ConfigMap, Event, Node
 from steersman.types.meta import ObjectMeta
 from steersman.v1 import streams_pb2
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def node_ready(plane: Any, name: str = "node-1") -> Node | None:

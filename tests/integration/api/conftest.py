@@ -15,8 +15,8 @@ from steersman import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.transport import GrpcTransport, credentials
 from tests.integration.processes import MemberProcess
-from tests.patience import PATIENCE_S, wait_until
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S, wait_until
+from tests.support.ports import free_ports
 
 TOKEN = "abcdef.0123456789abcdef"
 

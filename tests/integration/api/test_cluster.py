@@ -8,7 +8,7 @@ import signal
 
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
 

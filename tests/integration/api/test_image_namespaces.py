@@ -16,7 +16,7 @@ from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.namespaces import qualified
 from steersman_common.images.reference import parse
 from tests.integration.registries import index_of, noisy_image
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 APP = parse("app:1")
 RBAC = "/apis/rbac.authorization.k8s.io/v1"

@@ -22,7 +22,7 @@ from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
-from tests.patience import until, wait_until
+from tests.support.patience import until, wait_until
 
 OCI = "application/vnd.oci.image.manifest.v1+json"
 WEB = parse("web:v1")

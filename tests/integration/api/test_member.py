@@ -30,7 +30,7 @@ from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import node_pb2, node_pb2_grpc
 from tests.integration.processes import steer_control
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def test_the_cluster_begins_with_what_every_cluster_has(control):

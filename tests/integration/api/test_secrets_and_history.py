@@ -14,7 +14,7 @@ from steersman.v1 import encryption_pb2
 from steersman.v1 import objects_pb2 as pb
 from tests.integration.api.conftest import ControlPlane
 from tests.integration.processes import steer_control
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 KNOWN = base64.b64encode(b"correct-horse-battery-staple").decode()
 SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "data": {"password": KNOWN}}

@@ -20,7 +20,7 @@ from control.ca.identity import NODE_PREFIX
 from control.sessions import relay_pb2
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2, encryption_pb2, node_pb2, objects_pb2, streams_pb2
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 MODULES = (objects_pb2, cluster_pb2, encryption_pb2, streams_pb2, node_pb2, forwarding_pb2, relay_pb2)
 METHODS = [

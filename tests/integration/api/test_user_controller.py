@@ -9,8 +9,8 @@ import urllib.request
 from pathlib import Path
 
 from tests.integration.api.conftest import ControlPlane
-from tests.patience import PATIENCE_S, until
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S, until
+from tests.support.ports import free_ports
 
 PROGRAM = """
 import sys

@@ -14,7 +14,7 @@ import pytest
 from steersman import ApiError
 from tests.integration import processes
 from tests.integration.api.conftest import ControlPlane
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 def _run_with_faults(*arguments: Any) -> None:

@@ -16,7 +16,7 @@ from control.ca.service_account_keys import ServiceAccountKeys
 from control.config.member import OidcConfig
 from steersman.clock import SystemClock
 from tests.integration.served import InProcessCluster, Rest
-from tests.ports import free_ports
+from tests.support.ports import free_ports
 
 
 class Issuer:

@@ -20,7 +20,7 @@ from node.state.tokens import times
 from steersman import ApiError, AsyncClient
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
-from tests.patience import until
+from tests.support.patience import until
 
 REVIEW = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview"}
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"

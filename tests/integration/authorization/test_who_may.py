@@ -20,11 +20,11 @@ from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.simulation import simulate
 from steersman.v1 import objects_pb2 as pb
-from tests.copies import quick_steer
 from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.copies import quick_steer
 from tests.support.kubeconfig import write_kubeconfig
+from tests.support.patience import PATIENCE_S, wait_until
 
 POLICY = """
 apiVersion: audit.k8s.io/v1

@@ -13,9 +13,9 @@ from steersman.types import Job
 from tests.integration.api.conftest import ControlPlane
 from tests.interruptions import Result, run
 from tests.kubectl import versions
-from tests.patience import wait_until
-from tests.restic import create_repository
 from tests.support.kubeconfig import write_kubeconfig
+from tests.support.patience import wait_until
+from tests.support.restic import create_repository
 
 DATABASE = "example.com/v1/Database"
 APPLICATION = """

@@ -18,7 +18,7 @@ from tests.integration.api.conftest import ControlPlane
 from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import run
 from tests.kubectl import versions
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from steersman.types import Job
 from tests.integration.api.conftest import ControlPlane, control  # noqa: F401 - a fixture
 from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import Scenario, interrupt_each_step
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 Document = dict[str, Any]
 

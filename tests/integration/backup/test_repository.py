@@ -23,8 +23,8 @@ from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup import scheduled as job
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.interruptions import Scenario, interrupt_each_step, run
-from tests.patience import wait_until
-from tests.restic import create_repository
+from tests.support.patience import wait_until
+from tests.support.restic import create_repository
 
 PROGRESS = Mock()
 NOW = SystemClock().now()

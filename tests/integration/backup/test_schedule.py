@@ -23,8 +23,8 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from tests.integration.served import CLOCK, InProcessCluster
-from tests.patience import PATIENCE_S
-from tests.restic import create_repository
+from tests.support.patience import PATIENCE_S
+from tests.support.restic import create_repository
 
 PASSWORD = "correct horse"
 

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from tests.check.parts import ROOT
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 CHECK = """
 from pathlib import Path

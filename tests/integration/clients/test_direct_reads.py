@@ -10,7 +10,7 @@ from steersman import ApiError, AsyncClient, Client
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 LOCAL = grpc.LocalConnectionType.LOCAL_TCP
 

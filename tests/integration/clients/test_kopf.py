@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.served import InProcessCluster
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 OPERATOR = """
 import kopf

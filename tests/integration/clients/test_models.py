@@ -16,8 +16,8 @@ from steersman import ApiError, Cache, types
 from steersman import models as m
 from steersman.models.events_v1 import Event
 from tests.integration.clients.conftest import sdk_client
-from tests.roundtrip import check_round_trip
 from tests.support.kinds import EXAMPLES, VOLUME, example_of
+from tests.support.roundtrip import check_round_trip
 
 CONTAINERS = [{"name": "web", "image": "web:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
 POD = {"containers": CONTAINERS, "schedulerName": "none", "os": {"name": "linux"}, "schedulingGates": [{"name": "a"}]}

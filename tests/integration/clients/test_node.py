@@ -11,8 +11,8 @@ import pytest
 
 import steersman
 from tests.integration.served import config_map
-from tests.manual import ROOT, blocks
-from tests.patience import PATIENCE_S
+from tests.support.manual import ROOT, blocks
+from tests.support.patience import PATIENCE_S
 
 
 class Relay:

@@ -17,7 +17,7 @@ from kubernetes.leaderelection import electionconfig, leaderelection
 from kubernetes.leaderelection.resourcelock.leaselock import LeaseLock
 
 from tests.integration.served import InProcessCluster
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 DEFINITION: dict[str, Any] = {
     "apiVersion": "apiextensions.k8s.io/v1",

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from tests.manual import ROOT, blocks
-from tests.sdkexamples import EXAMPLES, example_under
+from tests.support.manual import ROOT, blocks
+from tests.support.sdkexamples import EXAMPLES, example_under
 
 pytestmark = pytest.mark.suite("clients")
 

@@ -17,9 +17,9 @@ from steersman import AsyncClient
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
-from tests.copies import quick_steer
 from tests.integration.processes import MemberProcess, steer_control
-from tests.patience import PATIENCE_S
+from tests.support.copies import quick_steer
+from tests.support.patience import PATIENCE_S
 
 
 class MemberProcesses:

@@ -9,9 +9,9 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from control.member.pki import pki as pki_command
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
 from tests.support.imports import UNWANTED
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 MEMBER = """
 import atexit, sys, steersman_servers

@@ -10,7 +10,7 @@ from control.member import peerversions
 from control.ranges import dualstack
 from steersman import ApiError
 from tests.integration.served import InProcessCluster
-from tests.patience import until
+from tests.support.patience import until
 
 
 async def test_a_member_that_is_too_old_is_named(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import node_pb2, node_pb2_grpc
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 NAMES = ("control-1", "control-2", "control-3")
 FLAGS = ("--follower-sessions-from", "0", "--node-lease", "60s")

@@ -8,7 +8,7 @@ import shutil
 import pytest
 
 from steersman.errors import ApiError
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 WRITERS = 4
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.integration.conformance.conftest import Api, unique
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from tests.integration.conformance.conftest import Api, template
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def until(api: Api, path: str, holds: Callable[[int, Any], bool]) -> Any:

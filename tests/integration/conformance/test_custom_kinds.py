@@ -9,7 +9,7 @@ from typing import Any
 from tests.integration.conformance.conftest import APPLY, JSON_PATCH, Api, unique
 from tests.integration.conformance.custom import CRDS, Definition, define, definition, drop, version
 from tests.integration.conformance.objects import until
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 AGGREGATED = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"

@@ -12,8 +12,8 @@ import json
 import pytest
 
 from tests.integration.conformance.conftest import APPLY, JSON_PATCH, STRATEGIC, TABLE, Api, unique
-from tests.patience import PATIENCE_S
 from tests.support.kinds import EXAMPLES, example_of, path_of, resources
+from tests.support.patience import PATIENCE_S
 
 # Of these a status update leaves labels and annotations as they are; of a Deployment, the labels.
 STATUS_ALONE = {

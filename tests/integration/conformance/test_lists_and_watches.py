@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.integration.conformance.conftest import TABLE, Api, template, unstarted_pod
 from tests.integration.served import InProcessCluster, Watch, config_map
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 LABEL = "watch-this-configmap"
 

@@ -29,8 +29,8 @@ from steersman.types import Pod
 from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 from steersman_common.csivolumes import attachment_name
-from tests.csi_driver import EVERYTHING, Driver, Trouble
-from tests.patience import PATIENCE_S, until
+from tests.support.csi_driver import EVERYTHING, Driver, Trouble
+from tests.support.patience import PATIENCE_S, until
 
 NAME = "files.example.com"
 

@@ -14,7 +14,7 @@ from aiohttp import web
 from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
 from tests.integration.served import InProcessCluster, Rest
-from tests.ports import free_ports
+from tests.support.ports import free_ports
 
 CLOCK = SystemClock()
 Document = dict[str, Any]

@@ -19,8 +19,8 @@ from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport
 from steersman_cli.doctor import cluster, endpoints, proxies
 from tests.integration.served import InProcessCluster
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 CLOCK = SystemClock()
 CLIENT_ONLY = f"""

@@ -23,8 +23,8 @@ from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 

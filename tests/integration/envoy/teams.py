@@ -20,7 +20,7 @@ from node.envoy.secrets import Pair, self_signed
 from steersman.types import EndpointSlice
 from steersman.types.proxy import PORTS, ProxyPorts
 from tests.integration.envoy.conftest import Node
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 from tests.unit.control.ingress.asking import rule
 from tests.unit.control.sessions.plane import Plane, running_plane
 

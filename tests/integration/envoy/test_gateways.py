@@ -24,8 +24,8 @@ from steersman.types import ConfigMap
 from steersman.types.proxy import LISTENER_HEADER
 from steersman_common.inspections import FindRoute, Url
 from tests.integration.envoy.conftest import Node
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Translated, gateway, route
 
 CARTS = """

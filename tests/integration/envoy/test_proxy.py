@@ -21,7 +21,7 @@ from node.envoy.secrets import self_signed
 from steersman.types import Secret
 from steersman.types.proxy import BackendTLS, HeaderChanges, Route
 from tests.integration.envoy.conftest import Node, echo, named
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.ingress.asking import ingress, rule
 
 TLS = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")

@@ -12,7 +12,7 @@ import pytest
 from node.envoy import sandbox
 from node.envoy.program import bundled_envoy
 from tests.integration.envoy.conftest import Node, echo
-from tests.patience import until
+from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule
 
 

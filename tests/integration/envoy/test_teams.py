@@ -15,7 +15,7 @@ from node.envoy.secrets import Pair
 from steersman_common import tracing
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.teams import A, B, Teams, two_teams
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 @pytest.fixture

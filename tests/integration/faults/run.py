@@ -41,8 +41,8 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_common import snapshots
 from tests.integration.faults.clients import KEYS, BrokenPromiseError, Change, Watcher, Writer
 from tests.integration.faults.hosts import CLIENT, Host, Site
-from tests.patience import PATIENCE_S
 from tests.sim.linearizability import History
+from tests.support.patience import PATIENCE_S
 
 WRITERS, WATCHERS = 4, 3
 LEAST_FAULTS = 8  # however long they take on a slow machine

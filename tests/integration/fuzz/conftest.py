@@ -14,7 +14,7 @@ import pytest
 from control.ca import files
 from steersman.clock import SystemClock
 from tests.integration.processes import MemberProcess
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, wait_until
 
 
 class RestMember:

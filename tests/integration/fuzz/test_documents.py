@@ -26,7 +26,7 @@ from control.store.local import LocalStore
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 EXAMPLES = int(os.environ.get("STEERSMAN_FUZZ_EXAMPLES", "40"))
 DEPTH = 7  # of what is made from schemas: down to a container's ports

@@ -15,8 +15,8 @@ import pytest
 from tests.integration import processes
 from tests.integration.fuzz.conftest import RestMember
 from tests.integration.fuzz.parsers import field
-from tests.patience import wait_until
 from tests.support.objects import pod
+from tests.support.patience import wait_until
 
 PODS = "/api/v1/namespaces/default/pods"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"

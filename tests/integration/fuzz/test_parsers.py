@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from control.api.rest.streams.spdy import header_block
 from control.api.rest.streams.spdy_dictionary import DICTIONARY
 from tests.integration.fuzz import parsers
-from tests.steps import at_most_calls
+from tests.support.steps import at_most_calls
 
 CALLS = 1_000_000  # for any input
 CALLS_A_CHARACTER = 200

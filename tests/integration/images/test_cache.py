@@ -13,7 +13,7 @@ import pytest
 from node.runtime.images import imagecache
 from node.runtime.images.imagecache import ImageCache
 from steersman_common.images.errors import RegistryError
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 SIZE = 1000
 STUCK_NODE = """

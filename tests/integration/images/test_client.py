@@ -17,7 +17,7 @@ from steersman_common.images.reference import parse
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import Endpoint
 from tests.integration.registries import IDENTITY_TOKEN, Request, noisy_image
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, wait_until
 
 IMAGE = noisy_image("client")
 LAYER = IMAGE.layers[0]

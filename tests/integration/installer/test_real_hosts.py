@@ -10,7 +10,7 @@ import pytest
 
 from installer import hostfacts
 from node.volumes.copies import COPY
-from tests.units import as_installed_agent
+from tests.support.units import as_installed_agent
 
 
 def test_an_installed_agent_can_copy_a_volume_that_holds_a_device_file(tmp_path):

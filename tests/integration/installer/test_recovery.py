@@ -39,7 +39,7 @@ from steersman_common import snapshots
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, FakeClient, Machine, Model
 from tests.interruptions import Result, Scenario, interrupt_each_step
 from tests.interruptions.steps import INJECTED, Injector
-from tests.restic import create_repository
+from tests.support.restic import create_repository
 
 INIT = f"init --name {NAME} --address {ADDRESS}"
 RESTORE = f"restore --yes --repo backups --password-file password --name {NAME} --address {ADDRESS}"

@@ -16,8 +16,8 @@ import pytest
 from lab import cgroups, hosts, images, network, registry_images
 from lab.balancer import write_routes
 from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, LabError
-from tests.patience import PATIENCE_S, wait_until
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S, wait_until
+from tests.support.ports import free_ports
 
 REGISTRY_URL = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}/v2/"
 

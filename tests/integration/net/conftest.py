@@ -28,7 +28,7 @@ from steersman.types import EndpointSlice, Node, Service
 from steersman.types.core import ContainerPort
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.ipfamilies import IPV4, IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 NETNS = Path("/run/netns")
 DNS_IP = "10.96.0.10"

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from steersman_common.ipfamilies import family_of
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 @contextlib.asynccontextmanager

@@ -11,7 +11,7 @@ import pytest
 
 from tests.integration.net.conftest import health
 from tests.integration.net.packets import answering, tcp
-from tests.patience import until
+from tests.support.patience import until
 
 CLIENT, BALANCER = "172.29.77.9", "172.29.77.200"
 

@@ -15,7 +15,7 @@ from steersman.types import Pod
 from steersman.types.networking import NetworkPolicy
 from tests.integration.net.firewalls import FIREWALLS, is_blocked, is_healthy, make_ready, restart, run
 from tests.integration.net.packets import answering, tcp
-from tests.patience import until
+from tests.support.patience import until
 
 CLIENT, BANNED = "172.29.77.1", "172.29.77.66"
 

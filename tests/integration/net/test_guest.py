@@ -21,7 +21,7 @@ from net.view import Protection
 from steersman.types import Node
 from steersman_common import podencryption
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]
 

@@ -9,7 +9,7 @@ import pytest
 from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, datagram_socket, drain, tcp
 from tests.integration.net.policies import PolicedPods
-from tests.patience import until
+from tests.support.patience import until
 
 __all__ = ["client", "ip_family"]  # fixtures
 

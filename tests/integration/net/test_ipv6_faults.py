@@ -22,7 +22,7 @@ from tests.integration.net.firewalls import is_blocked, is_healthy, make_ready, 
 from tests.integration.net.ipv6 import BALANCER, CLIENT, SERVICE, advertise_router, client, ip_family
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.suite("ipv6")
 

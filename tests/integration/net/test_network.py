@@ -21,7 +21,7 @@ from net.dns.nameserver import SO_RCVBUFFORCE
 from net.kernel.links import NetworkError
 from net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 def ask(name: str, kind: str = "A") -> DNSRecord:

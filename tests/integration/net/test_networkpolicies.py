@@ -13,7 +13,7 @@ from steersman.types import EndpointSlice
 from steersman_common.ipfamilies import IPV4, IPV6
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 @pytest.fixture(params=["ipv4", "dual"])

@@ -13,7 +13,7 @@ from dnslib import EDNS0, QTYPE, RCODE, RR, DNSRecord
 from dnslib.server import DNSLogger, DNSServer
 
 from net.dns.upstream import Upstream
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 ZONE = """
 www.example.test. 60 CNAME cdn.example.test.

@@ -12,7 +12,7 @@ import pytest
 from net.services import ipvs
 from net.services.modes import MODES as ALL
 from tests.integration.net.packets import answering, tcp, udp
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 MODES = [mode for mode in ALL if mode != "ipvs" or ipvs.is_available()]
 SERVICE = "10.96.0.7"

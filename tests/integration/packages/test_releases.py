@@ -13,8 +13,8 @@ import pytest
 from steersman import Client
 from tests.integration.api.conftest import control  # noqa: F401 - a fixture
 from tests.integration.packages.conftest import SAMPLE
-from tests.patience import PATIENCE_S, wait_until
 from tests.support.kubeconfig import write_kubeconfig
+from tests.support.patience import PATIENCE_S, wait_until
 
 STEER = Path(sys.executable).with_name("steer")
 CHART = f"{shlex.quote(str(SAMPLE))} --skip-crds --create-namespace --disable-openapi-validation"

@@ -19,8 +19,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from control.raft.node import Entry, NotLeaderError, RaftConfig, RaftNode, TlsFiles
 from steersman.clock import SystemClock, SystemEntropy
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 THREE = ("control-1", "control-2", "control-3")
 

@@ -10,7 +10,7 @@ import pytest
 from control.member.relocation import record_moves
 from steersman_common.ipfamilies import host_of
 from tests.integration.raft.conftest import THREE, Lab, start_all, write
-from tests.patience import until
+from tests.support.patience import until
 
 
 @pytest.mark.parametrize("count", [1, 2, 3])

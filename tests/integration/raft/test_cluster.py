@@ -16,7 +16,7 @@ from control.raft.interface import TlsFiles
 from control.raft.node import RaftConfig, RaftNode
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.raft.conftest import THREE, Authority, Lab, Register, start_all, write
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def test_writes_reach_every_member_over_tls(raft_lab: Lab) -> None:

@@ -17,7 +17,7 @@ from control.raft.channels import server_credentials
 from control.raft.messages import Append, Entry
 from steersman_common.eventloop import EventLoop
 from tests.integration.raft.conftest import Authority, Lab, start_all, write
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 VOTE = pb.Message(term=99, vote_request=pb.VoteRequest(last_index=9999, last_term=99, transfer=True))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from tests.integration.raft.conftest import Lab
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 THREE = ("control-1", "control-2", "control-3")
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from control.registry import REGISTRY, Resource
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 # What everybody who was authenticated may do (role system:basic-user).
 OPEN = {

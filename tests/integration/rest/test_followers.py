@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from tests.integration.served import InProcessCluster
-from tests.patience import PATIENCE_S
-from tests.ports import free_ports
+from tests.support.patience import PATIENCE_S
+from tests.support.ports import free_ports
 
 CUSTOM, EXTERNAL = "/apis/custom.metrics.k8s.io", "/apis/external.metrics.k8s.io"
 RULES: dict[str, Any] = {

@@ -27,9 +27,9 @@ from steersman.config import ClusterConfig
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.dashboardserver import DashboardServer
 from steersman_cli.framework.session import Session
-from tests.browser import AXE, LAUNCH, SERIOUS_VIOLATIONS, record_faults
 from tests.integration.served import InProcessCluster, Rest
-from tests.patience import PATIENCE_S
+from tests.support.browser import AXE, LAUNCH, SERIOUS_VIOLATIONS, record_faults
+from tests.support.patience import PATIENCE_S
 
 MARKUP = "<img src=x onerror=alert(1)>"
 CONTAINERS = [{"name": "app", "image": "app:v1"}]

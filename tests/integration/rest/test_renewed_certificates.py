@@ -11,8 +11,8 @@ from steersman import ApiError, AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig
 from steersman.transport import GrpcTransport
-from tests.hostclock import HostClock
 from tests.integration.served import InProcessCluster, config_map
+from tests.support.hostclock import HostClock
 
 FUTURE = HostClock(SystemClock())
 FUTURE.ahead_s = 86400

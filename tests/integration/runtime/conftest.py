@@ -21,7 +21,7 @@ from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
 from steersman_common.images.hosts import Hosts
 from tests.integration.registries import docker_registry
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, wait_until
 
 
 @dataclass

@@ -8,7 +8,7 @@ import pytest
 from node.host.connections import DialError, dial
 from node.runtime.interface import NotFound
 from node.runtime.stdio.logs import TAP_BYTES
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def first_output(attached, wanted):

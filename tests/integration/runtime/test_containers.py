@@ -19,7 +19,7 @@ from node.runtime.interface import (
     SandboxSpec,
     Security,
 )
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 async def test_a_container_runs_and_its_output_and_exit_are_reported(bench):

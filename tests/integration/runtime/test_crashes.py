@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from node.runtime.interface import SandboxSpec
-from tests.patience import until
+from tests.support.patience import until
 
 PODS = 6
 

@@ -7,7 +7,7 @@ import pytest
 
 from node.runtime.interface import NotFound, RuntimeFailure
 from steersman._streamframes import FRAME_BYTES
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 async def collect(process):

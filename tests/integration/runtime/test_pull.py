@@ -17,7 +17,7 @@ from node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryA
 from steersman_common.cancellation import cancel_and_wait
 from steersman_common.images import client
 from tests.integration.registries import MockRegistry, index_of, noisy_image
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 async def test_an_image_is_pulled_once_for_all_who_ask(bench, registry, containerd):

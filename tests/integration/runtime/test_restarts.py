@@ -9,7 +9,7 @@ import pytest
 
 from node.runtime.interface import ConnectionChanged, Exited, LogOptions
 from steersman.clock import SystemEntropy
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 # Ten numbered lines a second until TERM, then an exit code that can be told apart from others.
 COUNTER = "trap 'exit 9' TERM; i=0; while :; do i=$((i+1)); echo $i; sleep 0.02; done"

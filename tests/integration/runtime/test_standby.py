@@ -12,7 +12,7 @@ import pytest
 
 from node.runtime.stdio import standby
 from node.runtime.stdio.logs import PIPE_BYTES
-from tests.patience import PATIENCE_S, wait_until
+from tests.support.patience import PATIENCE_S, wait_until
 
 AGENT = """
 import signal, sys

@@ -15,7 +15,7 @@ from node.metrics.usage import Reader, Size
 from node.runtime.interface import Resources
 from node.runtime.oci.cgroups import container_path
 from steersman.clock import ManualClock, SystemClock
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 HELD = 24 << 20  # bytes of memory that the container holds
 BURN = f"X=$(head -c {HELD} /dev/zero | tr '\\0' x); echo held; while :; do :; done"

@@ -15,7 +15,7 @@ from control.raft.node import TlsFiles
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from control.store.etcd.store import EtcdStore
 from steersman.clock import SystemClock, SystemEntropy
-from tests.ports import free_ports
+from tests.support.ports import free_ports
 
 ETCD = shutil.which("etcd")
 NAMES = ("m0", "m1", "m2")

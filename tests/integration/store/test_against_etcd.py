@@ -34,7 +34,7 @@ from control.store.interface import (
 )
 from control.store.local import LocalStore
 from tests.integration.store.conftest import EtcdServers, opened
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 KEYS = [f"/core/pods/{namespace}/{name}" for namespace in ("a", "b") for name in ("x", "xy", "y")] + [
     "/core/nodes/n",

@@ -14,7 +14,7 @@ from control.store.embedded import EmbeddedStore, open_embedded
 from control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.store.conftest import NAMES, certificates
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import StoreConformance, collect, commit
 
 

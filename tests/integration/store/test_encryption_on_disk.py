@@ -10,7 +10,7 @@ from control.store.encryption import EncryptionKey, ValueCipher, key_ids_on_disk
 from control.store.interface import Put, Txn
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.store.conftest import NAMES, certificates
-from tests.patience import until
+from tests.support.patience import until
 
 OLD, NEW = EncryptionKey(b"o" * 32), EncryptionKey(b"n" * 32)
 KNOWN = b"correct-horse-battery-staple"

@@ -32,7 +32,7 @@ from control.store.interface import (
 )
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.store.conftest import EtcdServers, opened
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import DOCUMENT, SPLICE, WEB, StoreConformance, collect, commit
 
 LEASE_S = election.LEASE_S

@@ -26,7 +26,7 @@ from control.api.rest.streams.spdy_dictionary import DICTIONARY
 from control.api.tunnel import Pump
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import ExecStart, ExitStatus, StreamFrame
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ALL_STREAMS = ExecStart(stdin=True, stdout=True, stderr=True)
 

@@ -18,7 +18,7 @@ from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from tests.integration.served import CLOCK, config_map
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 CONFIG_MAPS = "/api/v1/namespaces/shop/configmaps"
 

@@ -18,7 +18,7 @@ from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 from steersman_common import localvolumes as local
 from tests.integration.volumes.conftest import MIB, Disk, fill, free, small_disk
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 NAME = "pvc-5e1c7c46-2f8c-4d5b-9a6d-2f1f4f7a1b11"
 

@@ -18,7 +18,7 @@ from node.volumes import diskimage, provisioned
 from steersman._files import write_atomically
 from steersman_common.localvolumes import SIZE, WATCHED
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 EXT4_IOC_SHUTDOWN, NOLOGFLUSH = 0x8004587D, 2  # stop a file system at once, without writing its journal
 

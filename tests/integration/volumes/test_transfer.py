@@ -26,7 +26,7 @@ from steersman_cli.volumes.listing import compare
 from steersman_cli.volumes.recovery import affinity
 from steersman_common.localvolumes import LAYOUT
 from tests.integration.volumes.transfers import Frame, Start, TransferHost
-from tests.patience import wait_until
+from tests.support.patience import wait_until
 
 MIB = 1 << 20
 FILL = r"""

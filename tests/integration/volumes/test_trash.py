@@ -25,7 +25,7 @@ from steersman_common import localvolumes as local
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 from tests.integration.volumes.transfers import Peer, Start, TransferHost
-from tests.patience import until
+from tests.support.patience import until
 
 LAYOUTS = ("directory", "image", "block", "shared")
 THRESHOLD = 10 * MIB  # for evictions; the trash keeps another 16 MiB free

@@ -18,7 +18,7 @@ from control.store.local import LocalStore
 from steersman import ApiError, AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Event, Node, Pod
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Always:

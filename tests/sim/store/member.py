@@ -26,12 +26,12 @@ from control.raft.node import RaftNode
 from control.store.embedded import EmbeddedStore
 from control.store.mvcc import Budget, Mvcc
 from steersman.clock import SeededEntropy
-from tests.played import PlayedThread
 from tests.sim.raft.member import SEGMENT_BYTES, SNAPSHOT_ENTRIES, TRAILING_ENTRIES, Member
 from tests.sim.store.bugs import HastyStore, LazyFiles, StoreBug
 from tests.sim.store.clients import StoreTail
 from tests.sim.store.loop import SimLoop
 from tests.sim.store.wire import Credentials, SimGatekeeper
+from tests.support.played import PlayedThread
 
 if TYPE_CHECKING:
     from tests.sim.store.world import StoreWorld

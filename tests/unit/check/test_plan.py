@@ -17,7 +17,7 @@ import pytest
 from tests.check import __main__ as command
 from tests.check import plan
 from tests.check.parts import ROOT
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 Check = Callable[..., tuple[int, list[str]]]
 

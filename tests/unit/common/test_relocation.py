@@ -14,7 +14,7 @@ from steersman import _interfaces, config
 from steersman._interfaces import HostAddress
 from steersman_common import relocation
 from steersman_common.relocation import Location
-from tests.patience import until
+from tests.support.patience import until
 
 Assign = Callable[[str], None]
 

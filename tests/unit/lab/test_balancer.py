@@ -14,7 +14,7 @@ import pytest
 
 from lab import balancer
 from lab.balancer import ClientConnection
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 

@@ -27,9 +27,9 @@ from node.state.assignments import Assignments
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret
-from tests.fake_runtime import FakeRuntime
-from tests.patience import PATIENCE_S
+from tests.support.fake_runtime import FakeRuntime
 from tests.support.objects import stored_pod
+from tests.support.patience import PATIENCE_S
 
 
 async def settle(rounds: int = 60) -> None:

@@ -23,8 +23,8 @@ from node.runtime.interface import RuntimeFailure
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
-from tests.fake_runtime import FakeRuntime
-from tests.patience import PATIENCE_S
+from tests.support.fake_runtime import FakeRuntime
+from tests.support.patience import PATIENCE_S
 
 SPEED = 25.0  # how much faster than the machine's the agent's time goes
 VICTIM = "victim"

@@ -12,7 +12,7 @@ from steersman._reconciliation.intents import Result
 from steersman._reconciliation.runtime import Runtime
 from steersman._wallclock import CHECK_S, Alarm
 from steersman.clock import ManualClock
-from tests.hostclock import HostClock
+from tests.support.hostclock import HostClock
 
 
 async def with_an_alarm(clock: HostClock, due: dt.datetime, done: asyncio.Event) -> None:

@@ -7,7 +7,7 @@ import sys
 from dataclasses import replace
 
 from tests.e2e.raised import GUEST
-from tests.patience import GAUGE
+from tests.support.patience import GAUGE
 from tests.vm import reference
 from tests.vm.guest import ADDRESS, Guest
 

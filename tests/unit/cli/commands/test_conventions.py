@@ -14,7 +14,7 @@ import yaml
 from steersman_cli.commands.apps.package.options import helm_flags
 from steersman_cli.framework import confirmation, units
 from steersman_cli.framework.output import print_data
-from tests.commandtree import COMMANDS, parse
+from tests.support.commandtree import COMMANDS, parse
 
 OPTIONS = [(path, each) for path, c in COMMANDS.items() for each in c.params if isinstance(each, click.Option)]
 

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 
 from steersman_cli.framework.groups import LazyGroup, summary_of
 from steersman_cli.main import steer
-from tests.commandtree import COMMANDS, DISTINCT, GROUPS, parse
+from tests.support.commandtree import COMMANDS, DISTINCT, GROUPS, parse
 
 SUMMARY_LIMIT = 100  # characters
 

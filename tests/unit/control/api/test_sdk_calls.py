@@ -13,7 +13,7 @@ from steersman.config import ConfigError
 from steersman.controller import controller
 from steersman.errors import RolloutError
 from steersman.v1 import objects_pb2
-from tests.patience import until
+from tests.support.patience import until
 from tests.unit.control.api.conftest import WEB
 
 NEW_IMAGE = {"spec": {"template": {"spec": {"containers": [{"name": "web", "image": "app:2"}]}}}}

@@ -7,7 +7,7 @@ from control.ca.certificates import CertificateAuthority
 from control.ca.identity import holder_of
 from control.ca.users import UserRecord
 from steersman.clock import ManualClock
-from tests.hostclock import HostClock
+from tests.support.hostclock import HostClock
 
 
 def test_only_the_new_certificate_is_accepted() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from control import cel
 from control.cel.types import DOUBLE, DYN, list_of
-from tests.steps import at_most_calls
+from tests.support.steps import at_most_calls
 
 SHARED = "[[1]]" + ".map(a, [a, a])" * 30  # a few hundred bytes with a billion leaves
 

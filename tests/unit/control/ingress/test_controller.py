@@ -20,7 +20,7 @@ from steersman.errors import ApiError
 from steersman.types.proxy import ProxyHost, ProxyPorts
 from steersman_common import foreign
 from steersman_common.foreign.values import ENABLE_LB
-from tests.patience import until
+from tests.support.patience import until
 from tests.unit.control.ingress.asking import rule
 from tests.unit.control.sessions.plane import Plane, running_plane
 

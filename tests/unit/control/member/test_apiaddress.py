@@ -7,8 +7,8 @@ from control.api.cluster.members import MemberAddresses
 from control.member import apiaddress, bootstrap
 from steersman.types import EndpointSlice, Service
 from steersman_common.cancellation import cancel_and_wait
-from tests.patience import until
 from tests.support.clusters import new_cluster
+from tests.support.patience import until
 
 
 async def test_the_address_leads_to_the_reachable_members_also_under_a_leader_without_the_flag(monkeypatch):

@@ -15,8 +15,8 @@ from control.raft.messages import InstallSnapshot, Message
 from control.raft.node import Entry, LeaderState, RaftConfig, RaftNode
 from control.raft.transport import Receiver
 from steersman.clock import SeededEntropy
-from tests.patience import PATIENCE_S
-from tests.played import PlayedThread
+from tests.support.patience import PATIENCE_S
+from tests.support.played import PlayedThread
 from tests.unit.control.raft.conftest import LoopClock
 
 

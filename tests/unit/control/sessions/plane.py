@@ -27,7 +27,7 @@ from steersman.clock import Clock, ManualClock, SeededEntropy
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Plane:

@@ -10,7 +10,7 @@ import pytest
 
 from control.store.encryption import DecryptionError
 from steersman.types import Pod
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 from tests.unit.control.sessions.plane import Plane, drain, observed, running_plane
 
 

@@ -24,7 +24,7 @@ from steersman.errors import ApiError
 from steersman.types import ObjectMeta, Pod
 from steersman.types.proxy import ProxyHost
 from steersman.v1 import node_pb2
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, observed, running_plane, sessions
 
 

@@ -10,7 +10,7 @@ from control.sessions.remotestreams import RemoteDuplex
 from control.sessions.streams import Frame
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
-from tests.patience import until
+from tests.support.patience import until
 
 
 class Call:

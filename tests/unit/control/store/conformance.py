@@ -17,7 +17,7 @@ from control.store.interface import (
     Store,
     Txn,
 )
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 DOCUMENT = b'{"metadata":{"resourceVersion":"","name":"web"}}'
 SPLICE = DOCUMENT.index(b'""') + 1

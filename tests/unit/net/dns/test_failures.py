@@ -7,7 +7,7 @@ import msgspec
 from dnslib import DNSRecord
 
 from net.dns.failures import REPORT_PREFIX, ReportRequest, count_lookups
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 from tests.unit.net.dns.conftest import make_server
 
 SEARCHES = ("default.svc.cluster.local", "svc.cluster.local", "cluster.local")

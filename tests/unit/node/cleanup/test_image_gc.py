@@ -9,7 +9,7 @@ from node.events import EventRecorder
 from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Pod
-from tests.fake_runtime import FakeRuntime
+from tests.support.fake_runtime import FakeRuntime
 
 
 def test_the_longest_unused_goes_first_and_nothing_in_use_ever() -> None:

@@ -17,7 +17,7 @@ from node.controlplane.session import ControlPlane, Lease
 from node.metrics import NodeMetrics
 from steersman.clock import ManualClock, SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Call:

@@ -13,7 +13,7 @@ from steersman.types import Namespace, Node, Service
 from steersman.types.networking import NetworkPolicy
 from steersman.types.proxy import AddressBlock, Backend
 from steersman_common.destinations import ALLOWED_CIDRS
-from tests.patience import PATIENCE_S, until
+from tests.support.patience import PATIENCE_S, until
 
 
 def refusal(address: str, port: int = 80, origin: str = "a", **fields) -> str:

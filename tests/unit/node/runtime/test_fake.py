@@ -16,7 +16,7 @@ from node.runtime.interface import (
     SandboxSpec,
 )
 from steersman.clock import ManualClock
-from tests.fake_runtime import FakeRuntime
+from tests.support.fake_runtime import FakeRuntime
 
 
 @pytest.fixture

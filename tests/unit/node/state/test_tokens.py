@@ -17,7 +17,7 @@ from node.volumes.payload import payload
 from steersman._wallclock import CHECK_S
 from steersman.types import Pod
 from steersman.v1 import node_pb2
-from tests.hostclock import HostClock
+from tests.support.hostclock import HostClock
 
 SOURCE = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}
 VOLUMES = [{"name": "access", "projected": {"sources": [SOURCE]}}]

@@ -13,7 +13,7 @@ from node.host.isolation import in_thread
 from node.volumes.csi.manager import CSIManager
 from steersman.clock import ManualClock
 from steersman.types.storage import PersistentVolumeClaim
-from tests.patience import until
+from tests.support.patience import until
 
 
 async def test_an_expansion_on_the_node_ends_with_an_event_about_the_claim(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 class Slow(VolumePlugin):

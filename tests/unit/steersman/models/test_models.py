@@ -17,7 +17,7 @@ from control.ingress.gateway.definitions import definitions
 from control.registry import REGISTRY
 from steersman import models as m
 from steersman.models._fields import split
-from tests.roundtrip import classes_of, read_every_field
+from tests.support.roundtrip import classes_of, read_every_field
 
 POD = {
     "apiVersion": "v1",

@@ -20,7 +20,7 @@ from control.registry.custom.definitions import condition
 from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 CRD, CRON = "apiextensions.k8s.io/v1/CustomResourceDefinition", "stable.example.com/v1/CronTab"
 SCHEMA: dict[str, Any] = {

@@ -14,7 +14,7 @@ from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.registry.custom.definitions import condition
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 from tests.unit.control.api.customresources.conftest import CRD, CRON, CustomResourceApi, cron_tab, definition
 
 

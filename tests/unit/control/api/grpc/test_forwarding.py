@@ -13,7 +13,7 @@ from steersman import ApiError
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.errors import unavailable
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ALICE = Caller("alice", frozenset((AUTHENTICATED,)))
 HERE = LeaderState("me", 2, is_self=True)

@@ -19,7 +19,7 @@ from steersman import ApiError
 from steersman.clock import SystemClock
 from steersman.errors import Cause
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ALICE = Caller(
     "alice",

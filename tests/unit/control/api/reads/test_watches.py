@@ -10,7 +10,7 @@ import pytest
 from control.api.reads import objects
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 KINDS = pb.WatchEvent.Kind
 

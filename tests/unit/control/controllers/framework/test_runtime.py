@@ -15,7 +15,7 @@ from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, 
 from steersman.clock import ManualClock
 from steersman.types.core import ObjectReference
 from steersman.v1 import objects_pb2 as pb
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 ABOUT = ObjectReference(kind="ReplicaSet", name="rs", uid="u")
 

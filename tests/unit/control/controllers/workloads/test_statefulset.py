@@ -12,7 +12,7 @@ from control.controllers.workloads.statefulset import View, reconcile
 from control.views.kinds import ControllerRevision
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.types.storage import PersistentVolumeClaim
-from tests.steps import at_most_calls
+from tests.support.steps import at_most_calls
 
 CLAIM = {"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": "1Gi"}}}}
 

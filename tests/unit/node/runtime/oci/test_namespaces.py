@@ -5,7 +5,7 @@ import pytest
 
 from node.runtime.interface import RuntimeFailure
 from node.runtime.oci.namespaces import Namespaces
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 def test_each_pod_has_users_of_its_own_for_as_long_as_it_is_there(tmp_path, fake_mounts):

@@ -14,7 +14,7 @@ from node.runtime.interface import LogOptions, NotFound
 from node.runtime.stdio import logreader
 from node.runtime.stdio.logs import EARLY_OUTPUT_BYTES, MAX_PART_BYTES, LogFile, LogWriter, frame, timestamp
 from steersman.clock import ManualClock
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 TIME = "2026-01-02T03:04:05.678901000Z"
 

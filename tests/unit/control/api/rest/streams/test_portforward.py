@@ -12,7 +12,7 @@ from control.api.rest.streams import portforward
 from control.api.rest.streams.channels import Channels
 from steersman import ApiError
 from steersman.v1.streams_pb2 import StreamFrame
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 @pytest.mark.parametrize("is_refused", [True, False])

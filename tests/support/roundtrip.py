@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from steersman import ApiError, AsyncClient, models, types
 from steersman.manifests import manifests
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 
 def read_every_field(value: Any) -> None:

@@ -59,7 +59,7 @@ def start(folder: Path, prefix: Sequence[str] = ()) -> tuple[Path, subprocess.Po
         server = subprocess.Popen(
             [*prefix, "setpriv", "--pdeathsig", "KILL", sys.executable, "-m", __name__, str(listener.fileno())],
             pass_fds=[listener.fileno()],
-            cwd=Path(__file__).resolve().parents[1],
+            cwd=Path(__file__).resolve().parents[2],
             stdin=subprocess.DEVNULL,
         )
     program.write_text(CLIENT.format(socket=str(address)))

@@ -1,7 +1,7 @@
 """A CSI driver whose volumes are folders of the host, in as little code as it takes. It can also fail, hang, and do a
 thing without saying so.
 
-    python -m tests.csi_driver --name files.example.com --node NODE --kubelet /var/lib/kubelet --data /var/lib/files
+    python -m tests.support.csi_driver --name files.example.com --node NODE --kubelet /var/lib/kubelet --data /var/lib/files
 
 registers itself as the sidecar node-driver-registrar would; the attributes of volumes are those of Kubernetes' own
 drivers for tests.

@@ -13,7 +13,7 @@ from node.devices import deviceplugin_pb2 as pb
 from node.devices import deviceplugin_pb2_grpc
 from node.plugins import registration_pb2, registration_pb2_grpc
 from node.plugins.sockets import open_channel
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
 RESOURCE = "example.com/widget"
 

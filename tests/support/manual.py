@@ -18,7 +18,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
     str(page.relative_to(ROOT))
     for pattern in ("README.md", "docs/guides/*.md", "examples/*/README.md", "docs/start/*.md")

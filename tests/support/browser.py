@@ -11,9 +11,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.patience import PATIENCE_S
+from tests.support.patience import PATIENCE_S
 
-AXE: Final = Path(__file__).parents[1] / ".tools/axe-core/node_modules/axe-core/axe.min.js"
+AXE: Final = Path(__file__).parents[2] / ".tools/axe-core/node_modules/axe-core/axe.min.js"
 # For a page that has evaluated AXE.
 SERIOUS_VIOLATIONS: Final = """async () => (await axe.run({ resultTypes: ['violations'] })).violations
     .filter(({ impact }) => impact === 'serious' || impact === 'critical')

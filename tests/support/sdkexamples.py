@@ -1,6 +1,6 @@
 """The programs in the SDK's guide and README."""
 
-from tests.manual import BLOCK, ROOT, blocks
+from tests.support.manual import BLOCK, ROOT, blocks
 
 _BLOCKS = [*blocks("docs/guides/python-sdk.md"), *blocks("sdk/README.md")]
 EXAMPLES = [block.text for block in _BLOCKS if block.language == "python"]
