@@ -7,18 +7,21 @@ pass this host, and rejects packets to a ClusterIP without endpoints:
                   are also looked up in `hostports`, and by (protocol, port) in `nodeports`
     guard         drops packets to 127.0.0.0/8 from other interfaces, which `route_localnet` would let in.
                   For IPv6, it drops the pods' link-local packets, router advertisements and redirects
-    …-sources     only nodes and allowed ranges send into the pod network (`sources.py`)
+    …-sources     with `guard` and `forward`: only nodes and allowed ranges send into the pod network (`sources.py`)
     prerouting    pods' and other hosts' packets -> dispatch
     output        the host's own packets -> dispatch
     postrouting   masquerades hairpin traffic (or the reply would stay inside the pod), clients from outside the cluster
                   (unless marked to keep their source), and traffic from pods to non-pod addresses. Packets for a pod
                   get the bridge's address, which every node routes back through the tunnel. The Ingress proxy gets a
                   separate address, by which other nodes' policies recognise it
-    refuse        forward, host-output: TCP reset or ICMP port-unreachable
-    …-policies    a pod's connections to and from others, by its address in `egress` and `ingress` (`networkpolicies.py`)
+    refuse        TCP reset or ICMP port-unreachable
+    forward       refuses Services without endpoints, and looks up the sender's policies in `egress` (`networkpolicies.py`)
+    ingress-policies  looks up the recipient's policies in `ingress`
     host-input    keeps clients from reaching the host's own servers at a load balancer's address
     mesh-…        the same policies, for connections that the mesh redirects to the host's proxy (`mesh.py`);
                   `forward` rejects all other connections to pod ports in the set `strict`
+
+Every packet passes every filter chain of its hooks, so there are few, and common packets leave them early.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ from steersman_common.ipfamilies import IPV4, IPV6, family_of, is_routed
 SERVICE_CONNECTION = 0x20000000  # bit of a connection's mark: this table translated its destination
 
 GUARD = {
-    IPV4: ('iifname != "lo" ip daddr 127.0.0.0/8 drop',),
+    IPV4: ('ip daddr 127.0.0.0/8 iifname != "lo" drop',),
     IPV6: (
         'iifname != "lo" ip6 daddr ::1 drop',
         f'iifname "{BRIDGE}" ip6 saddr fe80::/10 drop',
@@ -104,14 +107,13 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     )
     # While the agent restarts, DNS is not served. A client that is refused gives up; one that gets no reply retries.
     hide_dns_outage = (f"{ip} saddr {host.dns_ip} {icmp} type destination-unreachable drop",) if host.dns_ip else ()
-    source_hooks = {
-        "routed-sources": "type filter hook prerouting priority -149;",
-        "tunnel-sources": "type filter hook input priority -1;",
-        "forwarded-sources": "type filter hook forward priority -1;",
-    }
+    established = "ct state established,related accept"  # all but a connection's first packet stop here
+    hairpin = f"{ip} saddr . {ip} daddr @hairpin accept"  # a pod that reaches itself through its Service
+    unserved = (dropped, *(f"{match} goto refuse" for match in (to_service, f"{ip} daddr @clusterips", refused)))
     return {
+        sources.OUTSIDERS: FixedChain("", ("counter drop",)),
         sources.ALLOWED: FixedChain("", ()),  # the rules come from its owner in the RuleTable
-        **{name: FixedChain(source_hooks.get(name, ""), rules) for name, rules in sources.fixed_rules(host).items()},
+        "tunnel-sources": FixedChain("type filter hook input priority -1;", sources.tunnelled(host)),
         "dispatch": FixedChain(
             "",
             (
@@ -120,21 +122,10 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 f"{to_host} meta l4proto . th dport vmap @nodeports",
             ),
         ),
-        "refuse": FixedChain(
-            "",
-            (
-                "ct state established,related accept",  # all but a connection's first packet stop here
-                dropped,
-                f"{to_service} meta l4proto 6 reject with tcp reset",
-                f"{to_service} reject with {icmp} type port-unreachable",
-                f"{ip} daddr @clusterips meta l4proto 6 reject with tcp reset",
-                f"{ip} daddr @clusterips reject with {icmp} type port-unreachable",
-                f"meta l4proto 6 {refused} reject with tcp reset",
-                f"{refused} reject with {icmp} type port-unreachable",
-            ),
-        ),
+        "refuse": FixedChain("", ("meta l4proto 6 reject with tcp reset", f"reject with {icmp} type port-unreachable")),
         "guard": FixedChain(
-            "type filter hook prerouting priority -150;", (*_loopback_balancers(host), *GUARD[host.family])
+            "type filter hook prerouting priority -150;",
+            (*_loopback_balancers(host), *GUARD[host.family], established, *sources.routed(host)),
         ),
         # Chains of type nat see only the first packet of a connection.
         "mesh-egress": FixedChain(
@@ -145,47 +136,38 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
         ),
         "prerouting": FixedChain("type nat hook prerouting priority -100;", translate),
         "output": FixedChain("type nat hook output priority -100;", translate),
+        # A flow table would speed up forwarding, but skip the rule that ends connections which a new policy forbids.
         "forward": FixedChain(
             "type filter hook forward priority 0;",
             (
-                "jump refuse",
+                sources.forged_tunnel(host),
+                f"ct mark & {FORBIDDEN:#x} == {FORBIDDEN:#x} meta l4proto 6 reject with tcp reset",
+                established,
+                sources.forged_pod(host),
+                *unserved,
                 # An invalid packet skips NAT, and would make its recipient reset the connection.
                 "ct state invalid drop",
-                f"{ip} saddr . {ip} daddr @hairpin accept",
+                hairpin,
                 f"meta l4proto 6 {ip} daddr . meta l4proto . th dport @strict reject with tcp reset",
-            ),
-        ),
-        # A flow table would speed up forwarding, but skip the rule that ends connections which a new policy forbids.
-        "egress-policies": FixedChain(
-            "type filter hook forward priority 1;",
-            (
-                f"ct mark & {FORBIDDEN:#x} == {FORBIDDEN:#x} meta l4proto 6 reject with tcp reset",
-                "ct state established,related accept",
-                f"{ip} saddr . {ip} daddr @hairpin accept",  # a pod that reaches itself through its Service
                 f"{ip} saddr vmap @egress",
             ),
         ),
+        # An egress policy's `accept` ends its base chain, so ingress policies need another.
         "ingress-policies": FixedChain(
-            "type filter hook forward priority 2;",
-            (
-                "ct state established,related accept",
-                f"{ip} saddr . {ip} daddr @hairpin accept",
-                f"{ip} daddr vmap @ingress",
-            ),
+            "type filter hook forward priority 2;", (established, hairpin, f"{ip} daddr vmap @ingress")
         ),
         "host-input": FixedChain(
             "type filter hook input priority 0;",
             (
                 f"tcp dport {INBOUND} ct mark & {FORBIDDEN:#x} == {FORBIDDEN:#x} reject with tcp reset",
-                "ct state established,related accept",
+                established,
                 dropped,
                 *(_answered_by_ipvs(host) if host.proxy_mode == "ipvs" else ()),
                 f"{ip} daddr @balancers {icmp} type {BALANCER_ICMP[host.family]} accept",
-                f"{ip} daddr @balancers meta l4proto 6 reject with tcp reset",
-                f"{ip} daddr @balancers reject with {icmp} type port-unreachable",
+                f"{ip} daddr @balancers goto refuse",
             ),
         ),
-        "host-output": FixedChain("type filter hook output priority 0;", (*hide_dns_outage, "jump refuse")),
+        "host-output": FixedChain("type filter hook output priority 0;", (*hide_dns_outage, established, *unserved)),
         "postrouting": FixedChain(
             "type nat hook postrouting priority 100;",
             (
@@ -199,6 +181,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                     f"meta skuid {ingressproxy.USER} oifname {any_link(TUNNELS)} ct original {ip} daddr {cluster} "
                     f"snat to {ingressproxy.address(pod_cidr)}"
                 ),
+                f"{ip} saddr {cluster} {ip} daddr {cluster} accept",  # no later rule applies between pods
                 *(
                     [f"ct status dnat {ip} saddr 127.0.0.0/8 {ip} daddr {cluster} snat to {bridge} fully-random"]
                     if is_ipv4

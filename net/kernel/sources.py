@@ -11,47 +11,48 @@ from collections.abc import Iterable
 from typing import Final
 
 from net.kernel.ruleset import Rule, Rules, any_link, any_range
-from net.plan import OWN_LINKS, VNI, VXLAN_PORT
+from net.plan import BRIDGE, OWN_LINKS, VNI, VXLAN_PORT
 from net.view import HostNetwork
 from steersman_common.ipfamilies import Family
 
 OWNER: Final = "the allowed sources"
-ALLOWED: Final = "allowed-sources"  # the chain that accepts the allowed ranges
+ALLOWED: Final = "allowed-sources"  # the chain that returns for the allowed ranges, so that later rules still apply
+OUTSIDERS: Final = "outsiders"  # the chain that counts and drops all others
 _FROM_OUTSIDE: Final = "iifname != " + any_link(("lo", *OWN_LINKS))
 _OUR_VXLAN: Final = f"udp dport {VXLAN_PORT} @th,96,24 {VNI}"  # another overlay on the host may share the port
 
 
-def fixed_rules(host: HostNetwork) -> dict[str, tuple[Rule, ...]]:
-    """The rules of the chains that check a packet's source, by chain name. They change only with the pod ranges."""
+def routed(host: HostNetwork) -> tuple[Rule, ...]:
+    """Return the last rules before destination NAT, for the first packet of a connection."""
+    ranges = (any_range(host.cluster_cidrs), host.service_cidr, "@clusterips")
+    return (
+        f'iifname "{BRIDGE}" accept',
+        "fib daddr . iif type local accept",  # even if the host's network overlaps the cluster's ranges
+        *(f"{_FROM_OUTSIDE} {host.family.ip} daddr {addresses} jump {ALLOWED}" for addresses in ranges),
+    )
+
+
+def tunnelled(host: HostNetwork) -> tuple[Rule, ...]:
+    """Return the rules for packets to the tunnel's port."""
+    from_node = f"{host.family.ip} saddr @nodes {host.family.ip} daddr {host.host_ip}"
+    return (f"{_OUR_VXLAN} {from_node} accept", f"{_OUR_VXLAN} jump {ALLOWED}") if host.carries_tunnel else ()
+
+
+def forged_tunnel(host: HostNetwork) -> Rule:
+    """Drop a pod's or a client's own VXLAN packets, to which masquerading would give the address of this node."""
+    return f"{_OUR_VXLAN} {host.family.ip} daddr @nodes drop"
+
+
+def forged_pod(host: HostNetwork) -> Rule:
+    """Drop a node port's client that has a pod's address, and so would get that pod's rights in NetworkPolicies."""
     pods, ip = any_range(host.cluster_cidrs), host.family.ip
-    return {
-        "outsiders": (f"jump {ALLOWED}", "counter drop"),
-        "routed-sources": (
-            "ct state established,related accept",
-            "fib daddr . iif type local accept",  # even if the host's network overlaps the cluster's ranges
-            f"{_FROM_OUTSIDE} {ip} daddr {pods} goto outsiders",
-            f"{_FROM_OUTSIDE} {ip} daddr {host.service_cidr} goto outsiders",
-            f"{_FROM_OUTSIDE} {ip} daddr @clusterips goto outsiders",
-        ),
-        "tunnel-sources": (
-            f"{_OUR_VXLAN} {ip} saddr @nodes {ip} daddr {host.host_ip} accept",
-            f"{_OUR_VXLAN} goto outsiders",
-        )
-        if host.carries_tunnel
-        else (),
-        "forwarded-sources": (
-            # Masquerading would give a pod's or a client's own VXLAN packets the address of this node.
-            f"{_OUR_VXLAN} {ip} daddr @nodes drop",
-            "ct state established,related accept",
-            # A client of a node port that has a pod's address would get that pod's rights in NetworkPolicies.
-            f"{_FROM_OUTSIDE} {ip} saddr {pods} {ip} daddr {pods} goto outsiders",
-        ),
-    }
+    return f'iifname != "{BRIDGE}" {_FROM_OUTSIDE} {ip} saddr {pods} {ip} daddr {pods} jump {ALLOWED}'
 
 
 def rules(family: Family, node_addresses: Iterable[str], allowed_ranges: Iterable[str]) -> Rules:
     """Return the rules that depend on the nodes' addresses and the allowed ranges."""
+    allowed = (f"{family.ip} saddr {network} return" for network in family.select(allowed_ranges))
     return Rules(
-        {ALLOWED: tuple(f"{family.ip} saddr {network} accept" for network in family.select(allowed_ranges))},
+        {ALLOWED: (*allowed, f"goto {OUTSIDERS}")},
         elements={("nodes", address): "" for address in family.select(node_addresses)},
     )
