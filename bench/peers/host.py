@@ -200,7 +200,7 @@ class Host:
 def booted(directory: Path) -> Iterator[Host]:
     """Run a host with its files in a new directory. This thread and its children use the host's network meanwhile."""
     directory.mkdir()
-    hierarchies = _hierarchies(f"steersman-peers-{os.getpid()}")
+    hierarchies = _hierarchies(f"steersman-peers-{os.getpid()}-{directory.name}")
     roots = [hierarchy.group for hierarchy in hierarchies]
     leaves = [root / "programs" for root in roots]
     for group in (*roots, *leaves):

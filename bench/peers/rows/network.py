@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import socket
 import struct
+from pathlib import Path
 from statistics import median
 from typing import Final
 
@@ -86,23 +87,35 @@ def _create_services(system: KubernetesApi, count: int, backend: str) -> None:
         uvloop.run(run_load(system, count, make, 201))
 
 
+def many_services(system: KubernetesApi, size: Size) -> tuple[float, Path, list[str]]:
+    """Create Services for one of two replicas. Return the seconds, the other replica, and some Services' addresses."""
+    client = system.replicas()[0]
+    client_name = (client / "root/etc/hostname").read_text().strip()
+    (backend,) = (pod["status"]["podIP"] for pod in system.pods() if pod["metadata"]["name"] != client_name)
+    began = CLOCK.monotonic()
+    _create_services(system, size.services, backend)
+    last = system.get(f"{SERVICES}/many-{size.services - 1}")["spec"]["clusterIP"]
+    with network_of(client):
+        system.host.wait_for(lambda: _connect_s(last), "the last Service answers")
+    created_s = CLOCK.monotonic() - began
+    stored = [item for item in system.get(SERVICES)["items"] if item["metadata"]["name"].startswith("many-")]
+    addresses = [item["spec"]["clusterIP"] for item in stored[:: max(1, len(stored) // CONNECTIONS_PER_ROUND)]]
+    with network_of(client):
+        system.host.wait_for(lambda: all(map(_connect_s, addresses)), "all Services answer")
+    return created_s, client, addresses
+
+
+def connect_us(client: Path, addresses: list[str]) -> float:
+    """Return the median time of a handshake from a replica."""
+    with network_of(client):
+        return median(map(_connect_s, addresses)) * 1e6
+
+
 def _services(system: KubernetesApi, size: Size) -> tuple[float, ...]:
     """Time creating many Services and connecting to them. They are not deleted, so this row must run last."""
     with deployed(system, 2):
-        client = system.replicas()[0]
-        client_name = (client / "root/etc/hostname").read_text().strip()
-        (backend,) = (pod["status"]["podIP"] for pod in system.pods() if pod["metadata"]["name"] != client_name)
-        began = CLOCK.monotonic()
-        _create_services(system, size.services, backend)
-        last = system.get(f"{SERVICES}/many-{size.services - 1}")["spec"]["clusterIP"]
-        with network_of(client):
-            system.host.wait_for(lambda: _connect_s(last), "the last Service answers")
-        created_s = CLOCK.monotonic() - began
-        stored = [item for item in system.get(SERVICES)["items"] if item["metadata"]["name"].startswith("many-")]
-        addresses = [item["spec"]["clusterIP"] for item in stored[:: max(1, len(stored) // CONNECTIONS_PER_ROUND)]]
-        with network_of(client):
-            system.host.wait_for(lambda: all(map(_connect_s, addresses)), "all Services answer")
-            return created_s, median(map(_connect_s, addresses * size.rounds)) * 1e6
+        created_s, client, addresses = many_services(system, size)
+        return created_s, connect_us(client, addresses * size.rounds)
 
 
 DNS = Row("dns", _dns, (Measure("DNS queries for a Service", "/s"),), "dns")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import subprocess
 from typing import Any
+
+import pytest
 
 from net.kernel import wireguard
 from net.view import Protection
@@ -108,3 +111,19 @@ async def test_a_node_without_wireguard_refuses_and_sends_no_clear_text(world, m
     async with answering(world, remote.netns, 9000, "remote"):
         assert await world.in_netns(pod.netns, tcp, remote.address, 9000) == ["remote", pod.address]
     assert await first.network.self_test() is None
+
+
+async def test_an_allowed_range_does_not_skip_the_rules_after_the_source_check(world):
+    first = world.hosts[0]
+    pod = await world.pod(first)
+    world.ip("addr", "add", f"{OUTSIDER}/24", "dev", "sw0", netns=world.switch)
+    world.ip("addr", "add", "10.244.9.9/32", "dev", "lo", netns=world.switch)
+    world.ip("route", "add", "10.0.0.0/8", "via", first.address, "src", "10.244.9.9", netns=world.switch)
+    world.ip("route", "add", "default", "via", OUTSIDER, netns=first.netns)
+    await first.network.protect(Protection(allowed_sources=("10.244.9.9/32",)))
+    async with answering(world, pod.netns, 8080, "pod"):
+        assert await world.in_netns(world.switch, tcp, pod.address, 8080) == ["pod", "10.244.9.9"]
+        strict = f"add element ip steersman strict {{ {pod.address} . 6 . 8080 }}"
+        await world.in_netns(first.netns, subprocess.check_call, ["nft", strict])
+        with pytest.raises(ConnectionRefusedError):
+            await world.in_netns(world.switch, tcp, pod.address, 8080)
