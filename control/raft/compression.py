@@ -28,6 +28,11 @@ class Block:
         self._compressed = bytes(memoryview(zstandard.compress(b"".join(values), level=1)))
         self._offsets = array("I", accumulate(map(len, values), initial=0))
 
+    @property
+    def size(self) -> int:
+        """The length of all values."""
+        return self._offsets[-1]
+
     def value(self, position: int) -> bytes:
         """Return one of the values."""
         return _decompress(self._compressed)[self._offsets[position] : self._offsets[position + 1]]

@@ -29,7 +29,7 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
-from itertools import islice
+from itertools import chain, islice
 from typing import cast
 
 import msgspec
@@ -88,10 +88,22 @@ class Version(msgspec.Struct, gc=False):
     time: int  # milliseconds since the epoch, by the clock of the proposing member
     previous: Version | None  # the replaced version; None for a new key, or after compaction
 
+    @property
+    def block(self) -> Block | None:
+        return self.kv.block if isinstance(self.kv, CompressedKeyValue) else None
+
     def read(self) -> KeyValue:
         """Return the state, decompressed if necessary."""
         kv = self.kv
         return kv if type(kv) is KeyValue else KeyValue(kv.key, kv.value, kv.create_revision, kv.mod_revision)
+
+
+def read_all(versions: Sequence[Version]) -> list[KeyValue]:
+    """Read many versions, and decompress each of their blocks only once."""
+    kvs = [version.kv for version in versions]
+    for _, index in sorted((id(kv.block), index) for index, kv in enumerate(kvs) if type(kv) is CompressedKeyValue):
+        kvs[index] = versions[index].read()
+    return cast("list[KeyValue]", kvs)
 
 
 class Budget(msgspec.Struct, frozen=True):
@@ -309,8 +321,8 @@ class Mvcc:
             kvs = cast("list[KeyValue]", live)  # live values are never compressed
             count = self._live.count(prefix) if limit or after else len(kvs)
         else:
-            past_values = map(Version.read, self._range_at(prefix, after, revision))
-            kvs = list(islice(past_values, limit + 1) if limit else past_values)
+            past = self._range_at(prefix, after, revision)
+            kvs = read_all(list(islice(past, limit + 1) if limit else past))
             if not limit and not after:
                 count = len(kvs)
             elif self.revision - revision < self._live.count(prefix) + self._dead.count(prefix):
@@ -369,12 +381,14 @@ class Mvcc:
         version.kv = msgspec.structs.replace(kv, value=value)
 
     def versions(self) -> Iterator[Version]:
-        """Iterate over all versions that are readable at some revision, in no particular order."""
+        """Iterate over all versions that are readable at some revision, in the order in which they are cheapest to read."""
+        by_block: dict[Block | None, list[Version]] = {}
         for version in self._latest.values():
             ancestor: Version | None = version
             while ancestor is not None:
-                yield ancestor
+                by_block.setdefault(ancestor.block, []).append(ancestor)
                 ancestor = ancestor.previous
+        return chain.from_iterable(by_block.values())
 
     def _resolve_revision(self, revision: int) -> int:
         if revision == 0:

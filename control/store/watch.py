@@ -23,12 +23,12 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 
-from control.store.interface import CompactedError, Event, EventBatch, StoreError, TooSlowError
-from control.store.mvcc import Mvcc, Version
+from control.store.interface import CompactedError, Event, EventBatch, KeyValue, StoreError, TooSlowError
+from control.store.mvcc import Mvcc, Version, read_all
 
 BUFFER_EVENTS = 4096  # the limit per live watcher; a reader that lags further reads from the history
 STEP_REVISIONS = 2000  # revisions read per step while catching up; a step takes a few milliseconds
-STEP_BYTES = 8 << 20  # a step also ends at this size, because each watcher gets its own copies of compressed values
+STEP_BYTES = 4 << 20  # a step also ends when it must decompress this much, which takes about 1 ms
 FORWARDED_AT_ONCE = 100  # watchers flushed per turn of the event loop; each may write to a socket
 
 
@@ -55,6 +55,8 @@ class Watcher:
         return self
 
     async def __anext__(self) -> EventBatch:
+        if self._started and not self._live:
+            await asyncio.sleep(0)  # let other tasks run between two steps of the history
         while True:
             if self._error is not None:
                 raise self._error
@@ -143,19 +145,29 @@ class Watcher:
                     raise
                 message = f"the watch of {self._prefix!r} stopped at revision {self._position}, {error}: list again"
                 raise TooSlowError(message) from error
-            size = 0
-            for changed in changes:
-                for version in changed:
-                    if version.kv.key.startswith(self._prefix):
-                        events.append(change := event(version))
-                        size += len(change.value or b"") + (len(change.previous.value) if change.previous else 0)
-                self._position += 1
-                if size >= STEP_BYTES:
-                    break
+            events = self._read(changes)
         if self._position >= state.revision:
             self._hub.enter(self)
             self._live = True
         return EventBatch(tuple(events), self._position) if events else None
+
+    def _read(self, changes: Sequence[tuple[Version, ...]]) -> list[Event]:
+        """Return the matching events of as many revisions as STEP_BYTES allows, and advance past those revisions."""
+        pairs: list[Version] = []  # each version, and then the one that it replaced, or itself
+        blocks, size = set(), 0
+        for changed in changes:
+            for version in changed:
+                if version.kv.key.startswith(self._prefix):
+                    for needed in (version, version.previous or version):
+                        pairs.append(needed)
+                        if (block := needed.block) is not None and block not in blocks:
+                            blocks.add(block)
+                            size += block.size
+            self._position += 1
+            if size >= STEP_BYTES:
+                break
+        kvs = read_all(pairs)
+        return list(map(_event, pairs[::2], kvs[::2], kvs[1::2]))
 
     def offer(self, change: Event) -> None:
         """Buffer an event from the watcher's directory if it is new and matches the prefix."""
@@ -305,11 +317,15 @@ class WatchHub:
 
 def event(version: Version) -> Event:
     """Convert a stored version to a watch event."""
-    kv, old = version.kv, version.previous
+    return _event(version, version.read(), (version.previous or version).read())
+
+
+def _event(version: Version, kv: KeyValue, previous: KeyValue) -> Event:
+    old = version.previous
     return Event(
         kv.key,
         (kv.value or None) if version.deleted else kv.value,
-        None if old is None or old.deleted else old.read(),
+        None if old is None or old.deleted else previous,
         kv.mod_revision,
         kv.create_revision,
         version.cause,

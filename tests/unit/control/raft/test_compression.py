@@ -60,6 +60,6 @@ async def test_a_resumed_watch_gets_the_compressed_history(restarted: bool) -> N
     watcher, seen = store.watch("/", 1), []
     while len(seen) < COUNT - 1:
         events = (await anext(watcher)).events
-        assert len(events) < COUNT / 2
+        assert len(events) < COUNT * 0.6
         seen += [(event.previous.value, event.value) for event in events]
     assert seen == [(value(number), value(number + 1)) for number in range(COUNT - 1)]

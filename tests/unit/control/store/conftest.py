@@ -31,3 +31,12 @@ def log(tmp_path):
         return tmp_path / name
 
     return make
+
+
+@pytest.fixture(autouse=True, scope="module")
+def tiny_blocks():
+    """Compress the log and the history after every few writes, although the tests' values are small."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("control.raft.log.BLOCK_BYTES", 200)
+        patch.setattr("control.store.mvcc.BLOCK_BYTES", 800)
+        yield

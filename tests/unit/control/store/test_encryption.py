@@ -153,6 +153,6 @@ async def test_sizes_are_as_if_the_key_had_always_been_there_and_forgotten_value
     assert machine.undecrypted == []
     ours, theirs = lagging._applied.state, leader._applied.state
     assert (ours.live_bytes, ours.history_bytes) == (theirs.live_bytes, theirs.history_bytes)
-    assert [version.kv for version in ours.versions()] == [version.kv for version in theirs.versions()]
+    assert {version.read() for version in ours.versions()} == {version.read() for version in theirs.versions()}
     await leader.stop()
     await lagging.stop()

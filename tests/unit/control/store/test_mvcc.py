@@ -36,14 +36,6 @@ transactions = st.builds(
 steps = st.lists(st.one_of(transactions, transactions, st.integers(0, 40)), max_size=40)  # a number: compact to it
 
 
-@pytest.fixture(autouse=True, scope="module")
-def tiny_blocks():
-    """Compress the history after every second version."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("control.store.mvcc.BLOCK_BYTES", 800)
-        yield
-
-
 class Model:
     """A dict per revision."""
 

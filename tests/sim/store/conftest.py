@@ -1,0 +1,1 @@
+from tests.unit.control.store.conftest import tiny_blocks  # noqa: F401
