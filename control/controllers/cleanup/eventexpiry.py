@@ -46,7 +46,7 @@ def remaining_s(event: EventAge, now: dt.datetime) -> float:
     return EVENT_TTL_S - age_s
 
 
-def reconcile(view: View, _now: dt.datetime) -> Result:
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
     """Delete the expired Events, unless they have recurred since the list."""
     deletions = tuple(
         Delete(EventAge, event.name, event.namespace, uid=event.uid, revision=event.metadata.revision)
