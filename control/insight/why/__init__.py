@@ -111,9 +111,9 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     if results[0].grade >= Grade.NOTE and not results[0].undecided and not client:
         notes += _examined(view, key, document)
     if results[0].grade is Grade.FINE:
-        results[0] = evidence.of_healthy(view, key, results[0])
-        if client and results[0].is_symptom and results[0].grade is Grade.NOTE:
-            results[0] = replace(results[0], undecided=True)  # the connection works, but the client's requests may not
+        results[0] = checked = evidence.of_healthy(view, key, results[0])
+        if client and checked.grade is Grade.NOTE:
+            results[0] = replace(checked, undecided=True)  # the connection works, but the client's requests may not
     if since:
         results.insert(0, evidence.since(view, key, since))
     notes += _notes(view, resource, document)

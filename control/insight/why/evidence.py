@@ -36,6 +36,7 @@ from steersman._document import Document
 from steersman.answers import Finding, LogReference
 from steersman.types import Pod, Service
 from steersman_common.changes import Change, changes
+from steersman_common.references import claim_names
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
 MAX_SETTINGS: Final = 4  # named in a cause; a longer list would point at nothing
@@ -44,8 +45,7 @@ MAX_CHANGES: Final = 20  # listed in an answer, which must stay readable
 
 def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) -> Explanation:
     """Add the best evidence to a problem's cause, and the rest to its findings."""
-    never_ran = not problem.pod.spec.node_name if problem.pod else problem.is_symptom
-    if never_ran and (idle := workloads.of_target(view, subject.namespace, problem.origin)):
+    if _lacks_objects(view, problem) and (idle := workloads.of_target(view, subject.namespace, problem.origin)):
         subject, reason = idle
         problem = replace(reason, grade=problem.grade, state=problem.state, origin=problem.origin)
     if not (problem.is_symptom and (pod := problem.pod or _pod_behind(view, subject))):
@@ -73,6 +73,14 @@ def investigate(view: View, subject: Key, problem: Explanation, depth: int = 0) 
     hints = [lead for lead in leads if lead.rule not in ("", "failed-lookups", *hazards.OF_BUSY_NODES)][:2]
     cause = "; ".join((problem.cause, *(hint.cause for hint in hints)))  # these may well be harmless
     return _with_evidence(view, subject, replace(problem, cause=cause), faults)
+
+
+def _lacks_objects(view: View, problem: Explanation) -> bool:
+    """Whether a workload's controller may have failed to create a pod, or a pod's claim."""
+    if (pod := problem.pod) is None:
+        return problem.is_symptom
+    claims = (name for name in claim_names(pod) if name.endswith(f"-{pod.name}"))  # as a StatefulSet names them
+    return any(view.is_missing("PersistentVolumeClaim", pod.namespace, name) for name in claims)
 
 
 def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Sequence[Explanation] = ()) -> Explanation:

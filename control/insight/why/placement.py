@@ -72,7 +72,7 @@ FIELDS: Final = {
 def pending(view: View, pod: Pod, workload: str) -> Explanation:
     """Explain why a pod is not scheduled. `workload` is the object to edit, such as "deployment/web"."""
     if pod.spec.scheduling_gates:
-        remedy = "the controller or user that added the gate must remove it"
+        remedy: Remedy = "the controller or user that added the gate must remove it"
         return waiting(STATE, "it has a scheduling gate", remedy, Field("schedulingGates"))
     if pod.spec.scheduler_name != PROFILE.name:
         return wrong(

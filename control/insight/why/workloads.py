@@ -94,7 +94,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
 def of_target(view: View, namespace: str, target: str) -> tuple[graph.Key, Explanation] | None:
     """Explain a workload, such as "deployment/web", whose problem is not in one of its pods."""
     type_name, _, name = target.partition("/")
-    workload: Any
+    kind: Any
     for kind in (Deployment, StatefulSet, DaemonSet):
         if kind.KIND.lower() == type_name and (workload := view.get(kind, namespace, name)):
             first = by_severity(examine_daemon_set(view, workload) if kind is DaemonSet else examine(view, workload))[0]
