@@ -92,6 +92,7 @@ class NetworkTransport:
         await self._server.start()
 
     async def stop(self) -> None:
+        self._flush()  # also cancels a delayed flush
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, *(peer.stop() for peer in self._peers.values()), return_exceptions=True)
