@@ -38,6 +38,7 @@ CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to con
 STALLED_S: Final = 120.0  # after this long without progress, the trash no longer delays evictions
 # The trash leaves this much free above the eviction thresholds, for what pods write between two ticks.
 MARGIN_SHARE, MARGIN_BYTES_MAX, MARGIN_INODES_MAX = 0.05, 2 << 30, 50_000
+RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, any trash is erased, however little that helps
 
 Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and inodes below which pods are evicted
 
@@ -250,7 +251,8 @@ class Trash:
                 kept = trashshares.guaranteed(entries, capacity)
                 for entry in entries:
                     self._progress.get(entry.uid, _Progress()).is_guaranteed[inodes] = entry in kept
-                chosen = trashshares.for_shortage(entries, kept, free, threshold, margin)
+                reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
+                chosen = trashshares.for_shortage(entries, kept, free, threshold, margin, reserve)
         uids = {entry.uid for entry in chosen}
         return [trashed for trashed in candidates if trashed.uid in uids]
 

@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 GUARANTEED: Final = 0.1  # of a disk; less than the default eviction threshold, so the writer is evicted first
-LAST_RESERVE: Final = 0.1  # of the margin: what guaranteed volumes must leave free if the whole margin is out of reach
 
 
 class Entry(NamedTuple):
@@ -54,10 +53,15 @@ def choose(entries: Sequence[Entry], missing: float, last: set[Entry]) -> list[E
     return chosen
 
 
-def for_shortage(entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float) -> list[Entry]:
-    """Choose the volumes to erase so that the disk stays `margin` above its eviction threshold."""
+def for_shortage(
+    entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float, reserve: float
+) -> list[Entry]:
+    """Choose the volumes to erase so that the disk stays `margin` above its eviction threshold.
+
+    The volumes in `kept` are erased only to keep `margin` free or, if the whole trash cannot do that, `reserve`.
+    """
     spare = sum(entry.size for entry in entries if entry not in kept)
-    least = margin if free + sum(entry.size for entry in entries) >= margin else margin * LAST_RESERVE
+    least = margin if free + sum(entry.size for entry in entries) >= margin else reserve
     return choose(entries, max(min(threshold + margin - free, spare), least - free), kept)
 
 

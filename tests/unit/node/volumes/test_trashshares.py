@@ -16,4 +16,4 @@ from node.volumes.trashshares import Entry, for_shortage
 )
 def test_guaranteed_volumes_are_erased_only_as_needed(sizes, free, erased):
     entries = [Entry(str(age), "shop", size) for age, size in enumerate(sizes)]
-    assert "".join(entry.uid for entry in for_shortage(entries, set(entries), free, 200, 100)) == erased
+    assert "".join(entry.uid for entry in for_shortage(entries, set(entries), free, 200, 100, 10)) == erased
