@@ -8,13 +8,9 @@ from steersman import AsyncClient
 from steersman._policyfile import policy_functions
 from steersman.v1 import simulation_pb2 as pb
 from tests.integration.api.conftest import ControlPlane
+from tests.support.objects import pod
 
-POD = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"name": "batch"},
-    "spec": {"schedulerName": "mine", "containers": [{"name": "c", "image": "i"}]},
-}
+POD = pod("batch", schedulerName="mine")
 SOURCE = """
 from steersman.policies import validate
 

@@ -11,6 +11,7 @@ import yaml
 from control.admission import Config, Request, View, admit
 from control.registry import prepare_create
 from control.registry.kinds.pods.defaults import pull_policy
+from tests.support.objects import pod
 
 # Each entry: a manifest, and what `kubectl create -o yaml` showed of it on Kubernetes 1.36 (up to the status, which
 # controllers and agents fill in). White space is squeezed and quotes are made equal on both sides.
@@ -283,28 +284,24 @@ def test_a_pod_gets_what_kubernetes_gives_it(client: Any) -> None:
         "terminationMessagePolicy": "File",
     }
     resource, document, _ = client.decode(
-        {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": "test-tomcat-pod"},
-            "spec": {
-                "terminationGracePeriodSeconds": 1,
-                "containers": [
-                    {
-                        "name": "t",
-                        "image": "localhost/busybox:1",
-                        "command": ["sleep", "3600"],
-                        "ports": [{"containerPort": 8080}],
-                    },
-                    {
-                        "name": "m",
-                        "image": "localhost/busybox:1",
-                        "command": ["sleep", "3600"],
-                        "ports": [{"containerPort": 3306}],
-                    },
-                ],
-            },
-        }
+        pod(
+            "test-tomcat-pod",
+            terminationGracePeriodSeconds=1,
+            containers=[
+                {
+                    "name": "t",
+                    "image": "localhost/busybox:1",
+                    "command": ["sleep", "3600"],
+                    "ports": [{"containerPort": 8080}],
+                },
+                {
+                    "name": "m",
+                    "image": "localhost/busybox:1",
+                    "command": ["sleep", "3600"],
+                    "ports": [{"containerPort": 3306}],
+                },
+            ],
+        )
     )
     view = View({"metadata": {"name": "ka"}}, config=Config(not_ready_seconds=300, unreachable_seconds=300))
     admit(Request("CREATE", resource, document), view)

@@ -9,6 +9,7 @@ import pytest
 
 from control.registry import prepare_create, prepare_update
 from steersman.errors import ApiError
+from tests.support.objects import pod
 
 
 def faults(client: Any, document: Any) -> set[tuple[str, str]]:
@@ -31,12 +32,7 @@ def test_what_kubernetes_finds_wrong_with_a_pod_is_found(client: Any) -> None:
     """The three bad manifests that a real API server was asked to create."""
     assert faults(
         client,
-        {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": "a b", "labels": {"x y": "z"}},
-            "spec": {"containers": []},
-        },
+        pod("a b", labels={"x y": "z"}, containers=[]),
     ) == {("metadata.name", "Invalid"), ("metadata.labels", "Invalid"), ("spec.containers", "Required")}
     container = {
         "name": "C_1",
