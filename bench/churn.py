@@ -25,9 +25,9 @@ from bench.peers.systems.ours import Steersman
 MINUTES: Final = 75
 APPLICATIONS, REPLICAS = 10, 5
 ROLLOUT_PERIOD_S: Final = 10
-GOAL_MB: Final = 133  # 150 MB with the member's share of the libraries
+MAX_GROWTH_MB: Final = 46  # from a proportional set size of 104 MB to 150 MB
 SETTLE_S: Final = 20
-LAST_SAMPLES: Final = 60  # ten minutes, in which the log is compacted at least once
+LAST_SAMPLES: Final = 60  # ten minutes
 DEPLOYMENTS: Final = "/apis/apps/v1/namespaces/default/deployments"
 
 
@@ -78,7 +78,7 @@ def _measure(system: Steersman, client: httpx.Client, minutes: int) -> list[Figu
         _roll_out(system, client, number)
     return [
         Figure("anonymous memory, empty", empty, "MB"),
-        at_most("anonymous memory, highest of the last ten minutes", max(samples[-LAST_SAMPLES:]), "MB", GOAL_MB),
+        at_most("growth, at most in the last ten minutes", max(samples[-LAST_SAMPLES:]) - empty, "MB", MAX_GROWTH_MB),
         Figure("history at the end, uncompressed", _history_mb(client), "MB"),
     ]
 
