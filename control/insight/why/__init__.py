@@ -259,7 +259,7 @@ def _answer(
     ]
     return structs.replace(
         answer_of(view, reference, subject, first, question),
-        findings=tuple(dict.fromkeys((*first.findings, *secondary, *notes))),
+        findings=tuple({finding.text: finding for finding in (*first.findings, *secondary, *notes)}.values()),
         looked_at=tuple(view.looked_at),
         hidden=tuple(view.hidden),
         revision=view.revision,
