@@ -200,7 +200,7 @@ def _measured(guest: Guest, step: str, *, may_fail: bool = False, restarts_pods:
 
 def _offer_debian_13(guest: Guest) -> None:
     guest.offer("trixie", MACHINE.packages)
-    _root(guest, f"rm -r /var/lib/apt/lists; {APT} update")
+    _root(guest, f"rm -r /var/lib/apt/lists; {APT} -o Acquire::Check-Date=false update")  # its clock is behind
 
 
 def _settle(guest: Guest) -> None:
