@@ -26,21 +26,17 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     pods = [pod for pod in view.list(Pod) if pod.spec.node_name == node.name and not pod.finished]
     ready = node.condition("Ready")
     if ready is None or ready.status != "True":
-        message = ready.message if ready is not None else "the node has never reported its status"
+        message = ready.message if ready is not None else ""
         no_heartbeat = ready is None or ready.status == "Unknown"
         since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
-        yield Explanation(
-            grade=Grade.WRONG,
-            state=f"has not been ready{since}",
-            cause="its agent has stopped sending heartbeats" if no_heartbeat else message,
-            remedy=(
+        remedy = "check the agent's log on the host"
+        if no_heartbeat:
+            message = "its agent has stopped sending heartbeats"
+            remedy = (
                 "check that the host is up, that steer-node is running (systemctl status steer-node), and that it "
                 f"can reach the control plane; {FIND_MEMBERS} there"
             )
-            if no_heartbeat
-            else "check the agent's log on the host",
-            findings=(Finding(text=message),),
-        )
+        yield wrong(f"has not been ready{since}", message, remedy)
     if problem := podnetwork.of_node(node):
         yield problem
     yield from kernel.of_node(view, node)

@@ -291,16 +291,9 @@ def _port_conflict(nodes: NodeTable, pod: PodInfo, noun: str) -> Reason:
 
 def chosen(view: View, document: Document) -> Finding | None:
     """Explain how a pod was assigned to its node."""
-    pod = Pod.from_dict(document)
-    node, resource = pod.spec.node_name, view.resource(Pod)
-    if not node or resource is None:
-        return None
-    writes = view.current_writes(resource, pod.namespace, pod.name)
-    binding = (
-        next((write for write in reversed(writes) if Pod.decode(write.kv.value).spec.node_name), None)
-        if writes
-        else None
-    )
+    pod = Pod.decode(msgspec.json.encode(document))  # `from_dict` cannot fill its raw fields
+    node, writes = pod.spec.node_name, view.current_writes(*graph.key(view, "Pod", pod.namespace, pod.name))
+    binding = next((write for write in reversed(writes) if Pod.decode(write.kv.value).spec.node_name), None)
     if binding is None:
         return None
     if binding.kv.create_revision == binding.kv.mod_revision:

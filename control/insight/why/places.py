@@ -93,7 +93,6 @@ def described(places: Sequence[Place], container: str = "") -> str:
         name = path.rpartition("template.spec.")[2].rpartition(f"ontainers[{container}].")[2]
         name = name.replace("requiredDuringSchedulingIgnoredDuringExecution", "required…")
         shown = f"0{value:o}" if isinstance(value, int) and path.lower().endswith("mode") else story.short(value)
-        shown += " (thousandths of a byte)" if path.endswith(".memory") and shown.endswith("m") else ""
         is_shown = shown and key.resource.kind != "Secret"
         texts.setdefault(key, []).append(name.removeprefix(parents.get(key, "")) + (f"={shown}" if is_shown else ""))
         parents[key] = "".join(name.rpartition("]." if "]." in name else "Probe.")[:2])

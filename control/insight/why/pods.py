@@ -25,14 +25,16 @@ from control.insight.why.explanation import (
     by_severity,
     finding_of,
     label,
+    note,
     several,
     symptom,
     waiting,
     wrong,
 )
-from control.insight.why.fixes import Fix, advise, in_namespace
+from control.insight.why.fixes import Fix, advise, fix_container, in_namespace
 from control.insight.why.view import View
 from control.views import kinds as views
+from steersman import quantity
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
@@ -50,6 +52,7 @@ SELECTING_KINDS: Final = (
 )
 USUAL_START_S: Final = 10  # after this long, "it is starting" no longer explains an unready pod
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
+MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
 DISRUPTIONS: Final = {
     "PreemptionByScheduler": "it was preempted by a pod with higher priority",
@@ -127,6 +130,7 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     if unreachable is not None:
         yield replace(unreachable, origin=label("node", pod.spec.node_name))
         return
+    yield from _millibytes(pod, workload)
     container_problems = list(containers.examine(view, pod, workload))
     yield from container_problems
     if not pod.ready and not any(problem.grade <= Grade.NOTE for problem in container_problems):
@@ -151,6 +155,17 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
     return wrong("cannot start", cause, Fix("change nodeName", workload), Field("nodeName"))
 
 
+def _millibytes(pod: Pod, workload: str) -> Iterator[Explanation]:
+    """Detect a memory limit with the suffix m, where Mi was meant."""
+    for container in (*pod.spec.init_containers, *pod.spec.containers):
+        limit = str(container.resources.limits.get("memory", ""))
+        if limit.endswith("m") and quantity.parse(limit) < MIN_MEMORY_BYTES:
+            cause = f"the memory limit of container {container.name} is {limit}, and m means thousandths of a byte"
+            resources = {"limits": {"memory": f"{limit[:-1]}Mi"}}
+            fix = fix_container(f"change the limit to {limit[:-1]}Mi", workload, pod, container, resources=resources)
+            yield note("has no effective memory limit", cause, fix) if pod.ready else wrong("cannot start", cause, fix)
+
+
 def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     """Explain a pod whose node was deleted or sends no heartbeats."""
     ready = pod.condition("Ready")
@@ -171,13 +186,8 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         if node_ready is not None and node_ready.status != "True"
         else ""
     )
-    return Explanation(
-        grade=Grade.WRONG,
-        state="is marked as not ready",
-        cause=f"its node {name} has sent no heartbeat{since}",
-        remedy=advise("restore the node", "steer why node/{}", name),
-        findings=(Finding(text=ready.message),),
-    )
+    remedy = advise("restore the node", "steer why node/{}", name)
+    return wrong("is marked as not ready", f"its node {name} has sent no heartbeat{since}", remedy)
 
 
 def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
