@@ -11,6 +11,8 @@ steersman.annotations.ANNOUNCED_BY: value
 steersman.annotations.BY_LEASE: value
 steersman.annotations.DNS_ALIASES: value
 steersman.annotations.DNS_GROUP: value
+steersman.annotations.EVENT_CAUSE: value
+steersman.annotations.EVENT_SECRET: value
 steersman.annotations.FENCING: value
 steersman.annotations.JOB_FAILED: value
 steersman.annotations.KubeObject: steersman.types.meta.KubeObject

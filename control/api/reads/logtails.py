@@ -37,4 +37,5 @@ async def log_tail(open_stream: OpenStream, namespace: str, log: LogReference) -
         if duplex is not None:
             await duplex.close()
     complete = frame is not None and frame.WhichOneof("frame") == "exit"
-    return data.decode("utf-8", "replace").splitlines() if complete else None
+    text = data.decode("utf-8", "replace").replace("\r\n", "\n").replace("\r", "\\r")  # a stray CR may be the fault
+    return text.splitlines() if complete else None

@@ -189,7 +189,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     if failed := next((event for event in events if event.reason == "ProvisioningFailed"), None):
         return wrong(STATE, failed.message, f"fix {subject} or StorageClass {name}")
     driver = storage_class.provisioner if storage_class else f"of StorageClass {name}"
-    remedy = f"if a pod uses it and this persists, ask an administrator to check the provisioner {driver}"
+    remedy = f"create a pod that uses the claim. If one does and this persists, check the provisioner {driver}"
     return replace(symptom(STATE, f"{subject} has no volume yet", remedy), grade=Grade.WAITING)
 
 

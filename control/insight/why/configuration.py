@@ -10,11 +10,12 @@ from __future__ import annotations
 import datetime as dt
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Any
 
 import msgspec
 
-from control.insight.why.explanation import Explanation, Grade, label, listed
+from control.insight.why.explanation import Explanation, Grade, label, listed, note
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import finding
 from control.insight.why.view import View
@@ -114,14 +115,9 @@ def _changed(
     change = finding(resource, pod.namespace, use.name, writes, 0)
     findings, origin = (change,) if change is not None else (), label(use.kind, use.name)
     if writes[0].deleted and not use.optional:
-        return Explanation(
-            grade=Grade.NOTE,
-            state="will fail at its next start",
-            cause=f"{use.kind} {use.name} was deleted",
-            remedy=advise("restore it", "steer undo {}", writes[0].kv.mod_revision),
-            findings=findings,
-            origin=origin,
-        )
+        remedy = advise("restore it", "steer undo {}", writes[0].kv.mod_revision)
+        deleted = note("will fail at its next start", f"{use.kind} {use.name} was deleted", remedy)
+        return replace(deleted, findings=findings, origin=origin)
     before, after = _values(version_read, use.key), _values(writes[0], use.key)
     keys = sorted(key for key in before.keys() | after.keys() if before.get(key) != after.get(key))
     if not keys:

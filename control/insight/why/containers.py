@@ -10,7 +10,18 @@ from typing import Final
 
 from msgspec import UNSET
 
-from control.insight.why import capacity, claims, devices, errors, listeners, missing, probes, spelling, timeline
+from control.insight.why import (
+    capacity,
+    claims,
+    devices,
+    errors,
+    listeners,
+    mentions,
+    missing,
+    probes,
+    spelling,
+    timeline,
+)
 from control.insight.why.explanation import Explanation, Field, Grade, finding_of, note, several, symptom, wrong
 from control.insight.why.fixes import Fix, Reason, advise, fix_container, reworded
 from control.insight.why.pulls import pull_advice
@@ -210,13 +221,14 @@ class _Container:
         return wrong("", cause, remedy, *fields).behind("cannot start", quote, *self._recent_warnings(2))
 
     def _start_error(self, message: str) -> Explanation:
-        """Quote the runtime, with the settings that it has tried to apply."""
-        error, fix = _runtime_error(message), Fix("change its command, or what the message names", self.workload)
-        paths = (
-            ("command", "args", "image") if "exec" in error else ("workingDir", "securityContext", "resources.limits")
-        )
-        fields = list(claims.volumes_in(self.pod, error)) or self._fields(*paths)
-        return replace(wrong("", f"{self.title} can't be started: {error}", fix, *fields), error=error, log=self.log)
+        """Quote the runtime. Its error is the cause only if it names one of the container's settings."""
+        error = _runtime_error(message)
+        fix = Fix(f"change {'its command, or ' if 'exec' in error else ''}what the message is about", self.workload)
+        fields = self._fields("command", "args", "image") if "exec" in error else [*claims.volumes_in(self.pod, error)]
+        is_named = fields or mentions.mentioned(self.view, self.pod, error, self.container.name, mentions.FAIR)
+        fields += [] if is_named else self._fields("resources.limits", "securityContext", "workingDir")
+        problem = (wrong if is_named else symptom)("", f"{self.title} can't be started: {error}", fix, *fields)
+        return replace(problem, error=error, log=self.log)
 
     def _pull_failure(self, message: str) -> Reason:
         """Explain a failed pull. Without the node's cause, which version 0.4 does not give, quote its message."""
@@ -356,7 +368,10 @@ class _Container:
 def _runtime_error(message: str) -> str:
     """Extract the actual error from a runtime's long message."""
     error = message.strip().rpartition("runc create failed: ")[2].rpartition("process: ")[2].rpartition("init: ")[2]
-    return re.sub(r"/(?:run/containerd|var/lib/steersman)/[^\s\"]*", "…", error).removesuffix(": unknown") or message
+    return (
+        re.sub(r"/(?:run/containerd|sys/fs/cgroup|var/lib/steersman)/[^\s\"]*", "…", error).removesuffix(": unknown")
+        or message
+    )
 
 
 def _short_image(name: str) -> str:

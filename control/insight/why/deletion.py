@@ -120,19 +120,11 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
         else:
             name = label(resource.qualified if resource.group else resource.singular, metadata["name"])
             patch = '{"metadata":{"finalizers":null}}'
-            return (
-                Grade.WRONG,
-                f"its finalizer {finalizer} has not been removed",
-                (
-                    advise(
-                        "check that the finalizer's controller is running, or remove all finalizers",
-                        "steer patch {} --type merge -p {}",
-                        name,
-                        patch,
-                        namespace=metadata.get("namespace", ""),
-                    )
-                ),
+            text = "check that the finalizer's controller is running, or remove all finalizers"
+            remedy = advise(
+                text, "steer patch {} --type merge -p {}", name, patch, namespace=metadata.get("namespace", "")
             )
+            return Grade.WRONG, f"its finalizer {finalizer} has not been removed", remedy
     if resource.kind == "Pod":
         return _pod_blocker(view, Pod.from_dict(document))
     return Grade.WAITING, "", ""

@@ -87,14 +87,15 @@ def _with_evidence(view: View, subject: Key, problem: Explanation, faults: Seque
     """Add the settings, the changes, a working replica's differences, and the `faults` of dependencies."""
     pod, container = problem.pod, problem.log.container if problem.log else ""
     holder = graph.key(view, "Pod", pod.namespace, pod.name) if pod else subject
-    settings = places.located(view, holder, _fields(view, problem, container))[:MAX_SETTINGS]
+    fields = _fields(view, problem, container) if problem.error or not faults else []
+    settings = places.located(view, holder, fields)[:MAX_SETTINGS]
     suspects = Suspects(view, subject, problem, settings)
     clauses = list(dict.fromkeys(fault.cause for fault in faults))
     if suspects.likely and not any(edit.finding().text in clause for edit in suspects.likely for clause in clauses):
         edit = suspects.likely[0]
         clauses.append(f"{view.age(edit.write.time)} ago, {edit.finding().text}")
-        if not problem.is_symptom and edit.differences:  # the change names the field
-            settings = [place for place in settings if place.key != edit.key]
+        shown = tuple(change.path for change in edit.differences[: story.FIELDS_PER_WRITE] if not problem.is_symptom)
+        settings = [place for place in settings if place.key != edit.key or not place.path.startswith(shown)]
     is_only_suspect = problem.is_symptom and problem.grade is Grade.WRONG and len(settings) == 1 and not faults
     if is_only_suspect and pod and mentions.is_confirmed(view, pod, settings[0].path, problem.error):
         target = label(settings[0].key.resource.kind, settings[0].key.name)
@@ -120,9 +121,9 @@ def _fields(view: View, problem: Explanation, container: str) -> list[Field]:
     if pod is None or not problem.is_symptom:
         return [*given[:1], *own[:2], *given[1:]]
     traced = [*own[:2], *dependencies.other_end(view, pod, problem.error), *own[2:]]
-    if not traced:
-        return [*given[:2], *mentions.unusual(view, pod, container), *given[2:]] if not _is_specific(given) else given
-    return [*given[:1], *traced[:2], *given[1:], *traced[2:]] if _is_specific(given) else traced
+    if _is_specific(given):
+        return [*given[:1], *traced[:2], *given[1:], *traced[2:]]
+    return traced or [*given[:2], *mentions.unusual(view, pod, container), *given[2:]]
 
 
 def _is_specific(fields: Sequence[Field]) -> bool:

@@ -78,8 +78,8 @@ def _name(path: str) -> str:
     return path[5:].rstrip("]") if path.startswith("data") else path.partition(".env[")[2].partition("]")[0]
 
 
-def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Field]:
-    """Return the settings that best match an error, the best first."""
+def mentioned(view: View, pod: Pod, error: str, container: str = "", least: int = 1) -> list[Field]:
+    """Return the settings that best match an error, the best first. Each has at least `least` points."""
     error = error[: errors.MAX_LINE_LENGTH]
     settings = {
         field: str(value)
@@ -94,7 +94,7 @@ def mentioned(view: View, pod: Pod, error: str, container: str = "") -> list[Fie
     for field, points in (entry for clue in clues for entry in clue):
         scores[field._replace(if_unset=True)] += points
     best = scores.most_common(MAX_SETTINGS)
-    return [field for field, score in best if 3 * score > min(best[0][1], 2 * STRONG) > 0]
+    return [field for field, score in best if 3 * score > min(best[0][1], 2 * STRONG) and score >= least]
 
 
 def is_confirmed(view: View, pod: Pod, path: str, error: str) -> bool:
@@ -117,7 +117,7 @@ def unusual(view: View, pod: Pod, container: str) -> list[Field]:
 
 def quoted_in(view: View, key: graph.Key, message: str, within: str = "") -> list[Field]:
     """Return the fields of any object whose values a message repeats. `within` is a part of their paths."""
-    said, settings = errors.words(message), graph.limited(graph.settings(view, key).items())
+    said, settings = {*errors.words(message), *message.split()}, graph.limited(graph.settings(view, key).items())
     return [Field(path, key.kind, key.name) for path, value in settings if within in path and str(value) in said][:3]
 
 

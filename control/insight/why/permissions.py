@@ -59,6 +59,8 @@ def logged_denial(view: View, pod: Pod, line: str) -> Explanation | None:
     is_own = denial["user"].startswith(f"system:serviceaccount:{pod.namespace}:")
     if isinstance(remedy, Advice) and not (is_own and remedy.namespace == pod.namespace and _is_modest(view, denial)):
         remedy = f"if the pod should have this access, {remedy.text}"
+    if near_miss:
+        remedy = "correct that role or binding"
     elsewhere = f"'{denial['namespace']}'" if denial["namespace"] not in (None, pod.namespace) else ""
     fields = [] if near_miss else [Field("serviceAccountName")]
     return replace(wrong("", cause, remedy, *fields), error=f"RoleBinding {elsewhere}")

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from control.insight.why import claims, devices, graph, spelling
+from control.insight.why import claims, devices, graph, mentions, spelling
 from control.insight.why.explanation import Explanation, Field, Grade, listed, several, waiting, wrong
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
@@ -60,7 +60,6 @@ FIELDS: Final = {
     "NodeAffinity": ("affinity.nodeAffinity", "nodeSelector"),
     "InterPodAffinity": ("affinity.podAffinity", "affinity.podAntiAffinity"),
     "PodTopologySpread": ("topologySpreadConstraints",),
-    "NodeResourcesFit": ("containers[{}].resources.requests", "initContainers[{}].resources.requests"),
     "TaintToleration": ("tolerations",),
     "NodePorts": ("containers[{}].ports",),
 }
@@ -120,10 +119,12 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     if old_pods and place(node_table(view, old_pods), info, PROFILE, FilterCache()).node:
         cause += ". It would fit without the Deployment's old pods, which wait for it"
         remedy = Fix("raise strategy.rollingUpdate.maxUnavailable, so that an old pod stops first", workload)
-    containers = (*pod.spec.containers, *pod.spec.init_containers)
-    paths = (path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in containers)
+    paths = (
+        path.format(container.name) for path in FIELDS.get(refused.plugin, ()) for container in pod.spec.containers
+    )
     of_nodes = node_fields(view, info.node_selector) if refused.plugin == "NodeAffinity" else []
-    return wrong("", cause, remedy, *map(Field, paths), *of_nodes).behind(STATE, *findings)
+    amounts = mentions.quoted_in(view, graph.key(view, "Pod", pod.namespace, pod.name), cause, ".resources.")
+    return wrong("", cause, remedy, *map(Field, paths), *amounts, *of_nodes).behind(STATE, *findings)
 
 
 def node_fields(view: View, selector: Mapping[str, str]) -> list[Field]:

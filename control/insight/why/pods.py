@@ -41,6 +41,7 @@ from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector
 from steersman_common.annotations import JOB_FAILED
 from steersman_common.references import claim_names
+from steersman_common.savedobjects import controller_of
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 SELECTING_KINDS: Final = (
@@ -69,13 +70,11 @@ def workload_of(view: View, pod: KubeObject) -> str:
     for _ in range(4):
         if owner is None:
             break
-        resource = view.resource(f"{owner.api_version}/{owner.kind}")
-        is_ambiguous = resource is not None and resource is not view.resource_named(owner.kind)
+        kind = f"{owner.api_version}/{owner.kind}"
+        resource, document = view.resource(kind), view.get(kind, pod.namespace, owner.name)
+        is_ambiguous = resource is not view.resource_named(owner.kind)
         workload = label(resource.qualified if resource and is_ambiguous else owner.kind, owner.name)
-        document = view.get(f"{owner.api_version}/{owner.kind}", pod.namespace, owner.name)
-        owners = (document or {"metadata": {}})["metadata"].get("ownerReferences") or ()
-        parent = next((ref for ref in owners if ref.get("controller")), None)
-        owner = type(owner).from_dict(parent) if parent is not None else None
+        owner = type(owner).from_dict(parent) if document and (parent := controller_of(document)) else None
     return workload
 
 
@@ -205,7 +204,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     if sandbox is not None and not is_running:
         cause = f"its node can't create the pod sandbox: {sandbox.message}"
         remedy = advise("fix that, or check the node", "steer why node/{}", pod.spec.node_name)
-        return replace(wrong("cannot start", cause, remedy), error=sandbox.message)
+        return symptom("cannot start", cause, remedy, error=sandbox.message)
     if not is_running and (rejection := rejections.delayed(pod, events, workload)):
         return rejection
     condition = pod.condition("Ready")

@@ -14,6 +14,7 @@ from control.insight.why.fixes import Remedy, advise
 from control.insight.why.view import View
 
 MAX_MESSAGE_LENGTH: Final = 8192  # characters that are examined
+REQUIRED_KINDS: Final = ("ServiceAccount", "PriorityClass", "RuntimeClass")  # admission checks that they exist
 WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 
 
@@ -53,11 +54,7 @@ def of_controller(view: View, owner: graph.Key, message: str, revision: int) -> 
     refusal, said = explain(view, owner.namespace, message), errors.words(message)
     named = [graph.key(view, field.kind, owner.namespace, field.name) for field in refusal.fields]
     for target, path, _ in graph.uses(view, owner):
-        if {target.name, "found"} <= said and target.resource.kind in (
-            "ServiceAccount",
-            "PriorityClass",
-            "RuntimeClass",
-        ):
+        if {target.name, "found"} <= said and target.resource.kind in REQUIRED_KINDS:
             named.append(target)
             if view.is_missing(target.kind, target.namespace, target.name):
                 remedy: Remedy = "create it, or change the name"

@@ -232,10 +232,13 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
     if is_built_in and (port or not count):
         return symptom(UNREACHABLE, "it has no ready endpoint", advise("check the cluster", "steer cluster status"))
     if not count:
+        selector = Field("spec.selector", "Service", service.name, if_unset=True)
         remedy = advise(
             "set a selector", "steer set selector service {} KEY=VALUE", service.name, namespace=service.namespace
         )
-        return dataclasses.replace(wrong(UNREACHABLE, "it has no selector and no endpoints", remedy), if_needed=True)
+        return dataclasses.replace(
+            wrong(UNREACHABLE, "it has no selector and no endpoints", remedy, selector), if_needed=True
+        )
     if port:
         return wrong(
             f"refuses connections on port {port.port}",

@@ -51,7 +51,9 @@ class Suspects:
         """Give two points for a mention in the problem, and one for the timing. The mentioned fields come first."""
         kind, name = edit.key.resource.kind, edit.key.name
         mentioned = [change for change in edit.differences[:MAX_FIELDS] if self._mentions(edit.key, change)]
-        edit = edit._replace(differences=sorted(edit.differences, key=lambda change: change not in mentioned))
+        edit = edit._replace(
+            differences=sorted(edit.differences, key=lambda change: (change not in mentioned, not change.after))
+        )
         if kind == "Node" and not self._problem.is_symptom and name not in self._said:
             # The cause is known, and concerns this node only if it lacks something that the node had.
             return 2 * any(str(change.before) in self._said for change in mentioned), edit

@@ -65,7 +65,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         yield replace(idle, grade=Grade.PAST)
         return
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
-        yield absent.behind(state)
+        yield absent.behind(state if ready < desired else "is stuck in a rollout")
     owners = _pod_owners(view, workload)
     workload_pods = [pod for pod in _pods(view, workload) if graph.is_controlled_by(pod, *owners)]
     rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))

@@ -86,3 +86,13 @@ def test_a_new_job_does_not_hide_that_the_last_one_failed():
 def test_a_switch_is_not_blamed_for_a_similar_error(line):
     world = failing(line, {"securityContext": {"readOnlyRootFilesystem": True}}, enableServiceLinks=True)
     assert world.why("Pod", "web").undecided
+
+
+@pytest.mark.parametrize(
+    ("message", "is_cause"),
+    [("mkdir /sys/fs/cgroup/a: cannot allocate memory", False), ('chdir to "/app" failed', True)],
+)
+def test_a_runtimes_error_is_the_cause_only_if_it_names_a_setting(message, is_cause):
+    scene = Scene()
+    scene.put(pod(state=crashed(128, "StartError", message), container={"workingDir": "/app", "volumeMounts": MOUNTS}))
+    assert scene.why("Pod", "web").undecided != is_cause
