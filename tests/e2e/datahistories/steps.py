@@ -411,6 +411,7 @@ class History(RuleBasedStateMachine):
             writes=8,
         )
         self.model.require("labels.revision" not in result.output, "Helm no longer owns the fields of its claim")
+        self.model.require(contents not in older or "does not have" not in result.output, "the data is in the trash")
         records = self.client.list("secrets", self.namespace, labels="owner=helm").items
         latest = max((int(record["metadata"]["labels"]["version"]) for record in records), default=0)
         self.revisions += [key] * (latest - len(self.revisions))
