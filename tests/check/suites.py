@@ -178,10 +178,7 @@ _SUITES = (
     Suite("kernel", "IPVS, WireGuard, quotas, NFS, SELinux and power cuts", ("scripts/check-kernel",)),
     Suite("host", "Every scenario of the reference host", tuple(f"scripts/check-host {name}" for name in _SCENARIOS)),
     Suite(
-        "vm",
-        "The Vagrantfile, and a real vagrant up",
-        ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py"),
-        duration="90 min",
+        "vm", "The Vagrantfile, and a real vagrant up", ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py")
     ),
 )
 SUITES = {suite.name: suite for suite in _SUITES}
