@@ -32,7 +32,8 @@ class Steersman(KubernetesApi):
         self.host.start(
             "steer-control",
             *steersman_servers.command("steer-control", "run", "--name", "control-1"),
-            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki, *flags),
+            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki),
+            *flags,
             *("--raft-listen", f"{ADDRESS}:7444", "--advertise-grpc", f"{ADDRESS}:7443"),
             *("--grpc-listen", "0.0.0.0:7443", "--rest-listen", f"0.0.0.0:{self.port}"),
         )
