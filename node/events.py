@@ -73,10 +73,10 @@ class EventRecorder:
         """Record an event about any object in a namespace."""
         self._record(dict(reference), reference["namespace"], reason, message, warning=warning)
 
-    def node(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def node(self, reason: str, message: str, *, warning: bool = False, annotations: Annotations = None) -> None:
         """Record an event about the node itself; such events live in the namespace default."""
         reference = {"kind": "Node", "apiVersion": "v1", "name": self._node, "uid": self._node}
-        self._record(reference, "default", reason, message, warning=warning)
+        self._record(reference, "default", reason, message, warning=warning, annotations=annotations)
 
     def lasting(self, reason: str, message: str, persists: Callable[[], bool]) -> None:
         """Log and record a warning about the node, unless it is known. `repeat_lasting` repeats it while it `persists`."""

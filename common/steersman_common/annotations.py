@@ -40,4 +40,6 @@ def fenced_by_lease(pod: KubeObject) -> bool:
 
 # On Events: the facts that `steer why` reads. An Event's message is only for people.
 EVENT_CAUSE: Final = "steersman.io/cause"
+EVENT_CHECK: Final = "steersman.io/check"
+EVENT_FIX: Final = "steersman.io/fix"
 EVENT_SECRET: Final = "steersman.io/secret"  # noqa: S105 - a key, not a password

@@ -13,6 +13,7 @@ from node.events import EventRecorder
 from node.pods.checkpoint import NetworkRecord
 from steersman._wallclock import Alarm
 from steersman.clock import Clock
+from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, problems
 
 log = logging.getLogger("node.checks")
@@ -74,5 +75,6 @@ class HostMonitor:
                     finding.check,
                     finding,
                 )
-            self._events.node(HOST_CHECK_FAILED, f"{finding.check}: {finding}", warning=True)
+            fields = {EVENT_CHECK: finding.check, EVENT_CAUSE: finding.message, EVENT_FIX: finding.fix}
+            self._events.node(HOST_CHECK_FAILED, f"{finding.check}: {finding}", warning=True, annotations=fields)
         self._failing = failing

@@ -8,6 +8,7 @@ from typing import Any, Final
 from steersman.types import Node
 from steersman.v1 import cluster_pb2
 from steersman_common import podencryption
+from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, error, ok, warning
 from steersman_common.conditionfields import PodNetworkProblem
 from steersman_common.relocation import FIND_MEMBERS
@@ -93,7 +94,7 @@ def _problems(node: Node) -> Iterator[tuple[str, str]]:
 
 def judge_host_events(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -> list[Finding]:
     """The problems that the agents of these nodes last found on their hosts."""
-    current: dict[str, dict[str, str]] = {node.name: {} for node in nodes}  # node -> check -> text
+    current: dict[str, dict[str, Finding]] = {node.name: {} for node in nodes}  # by node and check
     relevant = (event for event in events if event.get("reason") in (HOST_CHECKED, HOST_CHECK_FAILED))
     for event in sorted(
         relevant, key=lambda event: (event.get("lastTimestamp") or "", event["reason"] != HOST_CHECKED)
@@ -102,17 +103,25 @@ def judge_host_events(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -
         if event["reason"] == HOST_CHECKED:
             node_problems.clear()
         else:
-            check, _, text = event.get("message", "").partition(": ")
-            node_problems[check] = text
-    affected: dict[tuple[str, str], list[str]] = {}
+            problem = _host_problem(event)
+            node_problems[problem.check] = problem
+    affected: dict[Finding, list[str]] = {}
     for name, node_problems in current.items():
-        for problem in node_problems.items():
+        for problem in node_problems.values():
             affected.setdefault(problem, []).append(name)
-    findings = []
-    for (check, text), names in affected.items():
-        message, _, fix = text.partition(". Fix: ")
-        findings.append(warning(check, f"{_format_names(names)}: {message}", fix))
-    return findings
+    return [
+        warning(problem.check, f"{_format_names(names)}: {problem.message}", problem.fix)
+        for problem, names in affected.items()
+    ]
+
+
+def _host_problem(event: dict[str, Any]) -> Finding:
+    fields = event.get("metadata", {}).get("annotations") or {}
+    if EVENT_CHECK in fields:
+        return warning(fields[EVENT_CHECK], fields.get(EVENT_CAUSE, ""), fields.get(EVENT_FIX, ""))
+    check, _, text = event.get("message", "").partition(": ")  # agents before 0.5.0 give no fields
+    message, _, fix = text.partition(". Fix: ")
+    return warning(check, message, fix)
 
 
 def _format_names(names: list[str]) -> str:
