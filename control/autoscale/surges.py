@@ -22,10 +22,18 @@ from steersman.v1 import node_pb2
 from steersman_common import surges
 
 RISE: Final = 1.5  # a surge is this far above the pod's average too, so that noise around the target is not one
-WARM_UP: Final = dt.timedelta(seconds=15 + surges.READINGS)  # how long a pod must have been ready
+WARM_UP_S: Final = 15.0  # for this long after a pod becomes ready, its CPU usage is taken for its start-up
+SURGE_AGE: Final = dt.timedelta(seconds=WARM_UP_S + surges.READINGS)  # how long a pod must have been ready
 EXPIRY_S: Final = 20.0  # an agent repeats its report after each measurement, and the last one can be lost
 
 Autoscaler = tuple[str, str]  # namespace and name
+
+
+def without_start_ups(measured: Measurement, sync_s: float) -> Measurement:
+    """Extend the samples' windows back by the warm-up. A young pod's sample is ignored if it began before readiness."""
+    warm_up = dt.timedelta(seconds=min(WARM_UP_S, sync_s))
+    samples = {name: replace(sample, window=sample.window + warm_up) for name, sample in measured.samples.items()}
+    return replace(measured, samples=samples)
 
 
 def thresholds_of(
@@ -91,9 +99,12 @@ class Surges:
         for pod in measured.pods:
             expires_at, rates = self._reports.get(pod.node, (0, {}))
             rate, sample = rates.get(surges.key(pod.uid, container), 0), samples.get(pod.name)
-            is_warm = pod.ready and pod.ready_changed and pod.ready_changed + WARM_UP <= self._clock.now()
-            if is_warm and sample and self._clock.monotonic() < expires_at:
-                samples[pod.name] = replace(sample, value=rate)
+            is_warm = pod.ready and pod.ready_changed and pod.ready_changed + SURGE_AGE <= self._clock.now()
+            if rate and is_warm and sample and self._clock.monotonic() < expires_at:
+                samples[pod.name] = replace(sample, value=rate, at=self._clock.now(), window=SURGE_AGE)
+        surged = replace(measured, samples=samples)
+        return surged if self._total(surged) > self._total(measured) else measured
+
+    def _total(self, measured: Measurement) -> int:
         counted = group(measured.pods, measured.samples, self._clock.now(), cpu=True).ready
-        rise = sum(samples[name].value - measured.samples[name].value for name in counted)
-        return replace(measured, samples=samples) if rise > 0 else measured
+        return sum(measured.samples[name].value for name in counted)

@@ -23,7 +23,7 @@ from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
 from control.autoscale.proposals import Measurement, Scale, source_of
 from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
-from control.autoscale.surges import thresholds_of
+from control.autoscale.surges import thresholds_of, without_start_ups
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.views.kinds import Pod
@@ -311,7 +311,9 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             for index in surges.watched_metrics(autoscaler):
                 source, tolerance = source_of(autoscaler.spec.metrics[index]), tolerances_of(autoscaler).up
                 thresholds.update(thresholds_of(measured[index], source.target, source.container, tolerance))
-                measured[index] = self._surges.applied(measured[index], source.container)
+                measured[index] = self._surges.applied(
+                    without_start_ups(measured[index], self._sync_s), source.container
+                )
         self._surges.watch((autoscaler.namespace, autoscaler.name), thresholds)
         return replace(view, measured=tuple(measured), watches_surges=bool(thresholds))
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from control.autoscale.prometheus import Configuration, CustomRule, ExternalRule, Prometheus
+from control.simulation.nodes import SAMPLES_S
 from steersman import ApiError
 from steersman.types import Deployment, Event
 from steersman.v1 import node_pb2
@@ -267,3 +268,18 @@ async def test_load_that_moves_to_one_pod_scales_nothing(scaled: Scaled) -> None
     await enable_surges(scaled)
     await scaled.by(CPU)
     assert await surge(scaled, 4 * 50, scaled.world.ready(app="web")[:1]) == 4
+
+
+@pytest.mark.parametrize(("busy_s", "scales"), [(14, False), (60, True)])
+@pytest.mark.parametrize("offset_s", [1, 6, 11])
+async def test_a_start_up_spike_scales_nothing_but_lasting_load_does(scaled: Scaled, offset_s, busy_s, scales) -> None:
+    await enable_surges(scaled)
+    await scaled.by(CPU, behavior=None)
+    await scaled.world.advance(offset_s, step=1.0)
+    for pod in scaled.world.ready(app="web"):
+        await scaled.world.client.delete("pods", pod.name, pod.namespace)
+    scaled.world.nodes.load = lambda _: 500
+    await scaled.world.advance(busy_s + SAMPLES_S, step=1.0)  # a sample's window reaches back into the spike
+    scaled.world.nodes.load = lambda _: 50
+    await scaled.rounds()
+    assert (await scaled.replicas() > 4) == scales
