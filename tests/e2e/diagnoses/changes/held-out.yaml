@@ -1,28 +1,21 @@
 # Kinds of change that were unknown to `steer why` when its accuracy was measured. A new measurement needs new kinds.
-image-name: {at: container/image, do: misspell, field: 'image.*@new'}
-no-command: {at: container/command, do: remove, field: 'command'}
-working-directory: {at: container/workingDir, do: misspell, field: 'working ?Dir'}
-variable-value: {at: container/env/LOG_LEVEL|OUTPUT_DIR/value, do: misspell, field: 'LOG_LEVEL|OUTPUT_DIR'}
-secret-key-reference: {at: container/env/*/valueFrom/secretKeyRef/key, do: misspell, field: 'secretKeyRef|@new'}
-readiness-path: {at: container/readinessProbe/httpGet/path, do: misspell, field: 'readiness ?Probe.*(path|@new)'}
-readiness-port: {at: container/readinessProbe/httpGet|tcpSocket/port, to: [8000, 9090], field: 'readiness ?Probe.*(port|@new)'}
-startup-threshold: {at: container/startupProbe/failureThreshold, to: [1], field: 'failureThreshold', counterpart: 'startup ?probe'}
-read-only-mount: {at: container/volumeMounts/data|cache/+readOnly, to: [true], field: 'readOnly\b|mount.{0,50}read-only'}
-user: {at: container/+securityContext/+runAsUser, to: [1000], of: [DaemonSet/exporter], field: 'runAsUser|runs as (user|uid) 1000'}
-file-mode: {at: pod/volumes/config/configMap/+defaultMode, to: [0400], field: 'defaultMode|mode 0?400', counterpart: 'fsGroup|runAsUser'}
-volume-item: {at: pod/volumes/*/configMap/items/*/key, do: misspell, field: 'items|@new'}
-claim-reference: {at: pod/volumes/*/persistentVolumeClaim/claimName, do: misspell, field: 'claimName|@new'}
-node-selector: {at: pod/nodeSelector/*, do: misspell, field: 'node ?Selector'}
-scheduler-name: {at: pod/+schedulerName, to: [volcano], field: 'schedulerName|@new'}
-pod-label: {at: Deployment|StatefulSet/spec/template/metadata/labels/role, do: misspell, field: 'labels.role|@new', counterpart: 'NetworkPolicy postgres|selector'}
-service-selector: {at: Service/spec/selector/*, do: misspell, field: 'selector|selects.*@new'}
-target-port: {at: Service/spec/ports/*/targetPort, to: [8000, 9090], field: 'target ?Port'}
-service-port: {at: Service/spec/ports/*/port, do: increase, of: [Service/postgres, Service/store, Service/site], field: 'port.*@new'}
-no-service: {at: Service, do: delete, of: [Service/postgres, Service/store, Service/site]}
-ingress-class: {at: Ingress/spec/+ingressClassName, to: [haproxy], field: 'ingress ?Class|class @new'}
-no-secret: {at: Secret, do: delete}
-policy-port: {at: NetworkPolicy/spec/ingress/*/ports/*/port, do: increase, field: 'ports\b|@new'}
-deny-egress: {at: NetworkPolicy, do: add, to: [{podSelector: {}, policyTypes: [Egress]}], of: [Deployment/shop, Deployment/frontend], field: 'egress|outgoing'}
-storage-class: {at: PersistentVolumeClaim/spec/+storageClassName, to: [gp3], field: 'storage ?Class', immutable: true}
-limit-range: {at: LimitRange, do: add, to: [limits: [{type: Container, max: {memory: 32Mi}}]], field: 'max.*memory|memory.*(max|at most)'}
-node-taint: {at: Node/spec/taints, to: [[{key: dedicated, value: batch, effect: NoExecute}], [{key: dedicated, value: batch, effect: NoSchedule}]], field: 'taint'}
+host-network: {at: pod/+hostNetwork, to: [true], of: [Deployment/shop, DaemonSet/exporter], field: 'host ?Network', counterpart: dnsPolicy}
+zone-affinity: {at: pod/+affinity, to: [nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [matchExpressions: [{key: topology.kubernetes.io/zone, operator: In, values: [eu-west-1a]}]]}}], field: affinity}
+spread-key: {at: pod/+topologySpreadConstraints, to: [[{maxSkew: 1, topologyKey: example.com/rack, whenUnsatisfiable: DoNotSchedule, labelSelector: {}}]], field: 'topology ?Spread|spread constraint|topologyKey'}
+anti-affinity: {at: pod/+affinity, to: [podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: guestbook}}}]}], of: [Deployment/frontend, Deployment/store], field: 'anti-?affinity'}
+memory-unit: {at: container/resources, to: [{requests: {memory: 64m}, limits: {memory: 128m}}], field: 'limits.memory|memory limit|memory.*128m'}
+command-as-one-word: {at: container/command, to: [['/usr/bin/site --port=8080']], of: [Deployment/site], field: 'command'}
+shell-drops-arguments: {at: container/command, to: [[sh, -c, /usr/bin/site]], of: [Deployment/site], field: 'command', counterpart: args}
+undefined-reference: {at: container/args/0, to: ['--port=$(PORT)'], field: 'args\[0|--port=|arg.*\$\(PORT'}
+sidecar-as-init: {at: pod/+initContainers, to: [[{name: log-shipper, image: 'busybox:1.36', command: [tail, -f, /dev/null]}]], of: [Deployment/site, Deployment/store, CronJob/report], field: 'init ?Container.*log-shipper'}
+secret-for-config-map: {at: container/envFrom/0, to: [secretRef: {name: shop-env}], of: [Deployment/shop], field: 'secretRef|envFrom', counterpart: 'Secret shop-env'}
+probe-needs-login: {at: container/+livenessProbe, to: [{httpGet: {path: /rows, port: 5432}, periodSeconds: 2, failureThreshold: 1}], of: [StatefulSet/postgres], field: 'liveness ?Probe'}
+grpc-probe: {at: container/readinessProbe, to: [{grpc: {port: 8080}, periodSeconds: 5}], of: [Deployment/site, Deployment/frontend], field: 'readiness ?Probe.*grpc|grpc.*probe'}
+csi-driver: {at: pod/volumes/users, to: [{name: users, csi: {driver: secrets-store.csi.k8s.io, readOnly: true}}], field: 'csi.driver|secrets-store'}
+egress-without-dns: {at: NetworkPolicy, do: add, to: [{podSelector: {}, policyTypes: [Egress], egress: [to: [podSelector: {}]]}], of: [Deployment/shop, Deployment/frontend], field: 'egress|outgoing'}
+policy-namespace: {at: NetworkPolicy/spec/ingress/*/from/*/+namespaceSelector, to: [matchLabels: {name: shop}], field: 'namespace ?Selector|name=shop'}
+role-group: {at: Role/rules/*/apiGroups, to: [[v1], [core]], field: 'api ?Group', counterpart: 'may not list'}
+binding-kind: {at: RoleBinding/roleRef/kind, to: [ClusterRole], field: 'roleRef|ClusterRole exporter', counterpart: 'may not list', immutable: true}
+password-newline: {at: Secret/stringData/db-password, to: ["correct-horse\n"], field: '@key|DB_PASSWORD'}
+line-endings: {at: ConfigMap/data/site.conf, to: ["root /content\r\n"], field: '@key'}
+quota-needs-limits: {at: ResourceQuota, do: add, to: [hard: {limits.cpu: '4'}], field: 'limits.cpu|cpu limit'}
