@@ -30,6 +30,7 @@ log = logging.getLogger(__name__)
 
 BATCH_WINDOW_S: Final = 0.5  # delay before writing, so that rapid changes are written once
 RETRY_S: Final = 10.0  # the delay after a failed write
+STOP_S: Final = 2.0  # the longest that the last write may delay the agent's exit
 SECRET: Final = "Secret"  # noqa: S105 - a kind
 NO_NAMESPACE: Final = "-"
 NETWORK: Final = ("Node", "Namespace", "Service", "EndpointSlice", "NetworkPolicy", "PodPeer")
@@ -85,21 +86,39 @@ class ObjectFiles:
         self._ready.set()
 
     async def run(self) -> None:
-        """Write changed objects in batches, until cancelled."""
-        while True:
-            await self._ready.wait()
-            await self._sleep(BATCH_WINDOW_S)
-            self._ready.clear()
-            changes, self._pending = self._pending, {}
-            try:
-                await self._in_thread(self._write, changes, self._whole)
-            except OSError as error:
-                log.warning("cannot write the on-disk cache of API objects, will retry: %s", error)
-                self._pending = {**changes, **self._pending}
-                with suppress(OSError):
-                    await self._in_thread(self._complete.unlink)
-                await self._sleep(RETRY_S)
-                self._ready.set()
+        """Write changed objects in batches until cancelled, and then once more."""
+        writing: asyncio.Task[bool] | None = None
+        try:
+            while True:
+                await self._ready.wait()
+                await self._sleep(BATCH_WINDOW_S)
+                self._ready.clear()
+                writing = asyncio.create_task(self._write_pending())
+                if not await asyncio.shield(writing):
+                    await self._sleep(RETRY_S)
+                    self._ready.set()
+        except asyncio.CancelledError:
+            # Without the last changes, the next agent would revert the Services' rules until its session is up.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(STOP_S):
+                    if writing is not None:
+                        await writing
+                    if self._pending:
+                        await self._write_pending()
+            raise
+
+    async def _write_pending(self) -> bool:
+        """Write the queue, and return whether that succeeded."""
+        changes, self._pending = self._pending, {}
+        try:
+            await self._in_thread(self._write, changes, self._whole)
+        except OSError as error:
+            log.warning("cannot write the on-disk cache of API objects, will retry: %s", error)
+            self._pending = {**changes, **self._pending}
+            with suppress(OSError):
+                await self._in_thread(self._complete.unlink)
+            return False
+        return True
 
     def _write(self, changes: dict[Key, bytes | None], is_complete: bool) -> None:
         """Write changed objects to disk. Raises OSError."""

@@ -70,3 +70,20 @@ async def test_a_deleted_namespace_leaves_no_directories(tmp_path: Path, fake_mo
     await keep(tmp_path, *((kind, key, b"1") for kind, key in keys))
     await keep(tmp_path, *((kind, key, None) for kind, key in keys[:2]))
     assert list(tmp_path.glob("*/*/*")) == [tmp_path / "objects" / "Service" / "default"]
+
+
+async def test_an_agent_that_stops_writes_the_changes_that_still_wait(tmp_path: Path) -> None:
+    waiting = asyncio.Event()
+
+    async def sleep_forever(_seconds: float) -> None:
+        waiting.set()
+        await asyncio.Event().wait()
+
+    files = ObjectFiles(tmp_path, sleep_forever)
+    files.changed("Service", "default/web", b"{}")
+    files.synced()
+    task = asyncio.create_task(files.run())
+    await waiting.wait()
+    task.cancel()
+    await asyncio.wait([task])
+    assert list(ObjectFiles(tmp_path).load()) == [("Service", "default/web", b"{}")]
