@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.autoscale.proposals import Measurement
-from control.autoscale.replicas import UnusableMetricError, group, request_of
+from control.autoscale.replicas import Sample, UnusableMetricError, group, request_of
 from steersman import quantity
 from steersman.clock import Clock
 from steersman.types.autoscaling import MetricTarget
@@ -24,15 +24,20 @@ from steersman_common import surges
 RISE: Final = 1.5  # a surge is this far above the pod's average too, so that noise around the target is not one
 WARM_UP_S: Final = 15.0  # for this long after a pod becomes ready, its CPU usage is taken for its start-up
 SURGE_AGE: Final = dt.timedelta(seconds=WARM_UP_S + surges.READINGS)  # how long a pod must have been ready
+LATEST_WARM_UP: Final = dt.timedelta(minutes=1)  # after the start; later readiness may be the flapping of overload
 EXPIRY_S: Final = 20.0  # an agent repeats its report after each measurement, and the last one can be lost
 
 Autoscaler = tuple[str, str]  # namespace and name
 
 
 def without_start_ups(measured: Measurement, sync_s: float) -> Measurement:
-    """Extend the samples' windows back by the warm-up. A young pod's sample is ignored if it began before readiness."""
-    warm_up = dt.timedelta(seconds=min(WARM_UP_S, sync_s))
-    samples = {name: replace(sample, window=sample.window + warm_up) for name, sample in measured.samples.items()}
+    """Drop the samples that overlap a warm-up. Pods without a sample cause neither a scale-up nor a scale-down."""
+    samples, warm_up = dict(measured.samples), dt.timedelta(seconds=min(WARM_UP_S, sync_s))
+    for pod in measured.pods:
+        if (sample := samples.get(pod.name)) and pod.ready and pod.ready_changed and pod.started:
+            began = min(pod.ready_changed, pod.started + LATEST_WARM_UP)
+            if began <= sample.at < began + warm_up + sample.window:
+                del samples[pod.name]
     return replace(measured, samples=samples)
 
 
@@ -98,10 +103,10 @@ class Surges:
         samples = {name: replace(sample, value=0) for name, sample in measured.samples.items()}
         for pod in measured.pods:
             expires_at, rates = self._reports.get(pod.node, (0, {}))
-            rate, sample = rates.get(surges.key(pod.uid, container), 0), samples.get(pod.name)
+            rate = rates.get(surges.key(pod.uid, container), 0)
             is_warm = pod.ready and pod.ready_changed and pod.ready_changed + SURGE_AGE <= self._clock.now()
-            if rate and is_warm and sample and self._clock.monotonic() < expires_at:
-                samples[pod.name] = replace(sample, value=rate, at=self._clock.now(), window=SURGE_AGE)
+            if rate and is_warm and self._clock.monotonic() < expires_at:
+                samples[pod.name] = Sample(rate, self._clock.now(), dt.timedelta(seconds=surges.READINGS))
         surged = replace(measured, samples=samples)
         return surged if self._total(surged) > self._total(measured) else measured
 

@@ -99,12 +99,14 @@ class ObjectFiles:
                     self._ready.set()
         except asyncio.CancelledError:
             # Without the last changes, the next agent would revert the Services' rules until its session is up.
-            with suppress(TimeoutError):
+            try:
                 async with asyncio.timeout(STOP_S):
                     if writing is not None:
                         await writing
                     if self._pending:
                         await self._write_pending()
+            except TimeoutError:
+                log.warning("the disk is too slow to save the last changes to the cache of API objects")
             raise
 
     async def _write_pending(self) -> bool:

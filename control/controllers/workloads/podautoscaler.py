@@ -310,10 +310,9 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         if is_on(system, surges.ENABLED):
             for index in surges.watched_metrics(autoscaler):
                 source, tolerance = source_of(autoscaler.spec.metrics[index]), tolerances_of(autoscaler).up
-                thresholds.update(thresholds_of(measured[index], source.target, source.container, tolerance))
-                measured[index] = self._surges.applied(
-                    without_start_ups(measured[index], self._sync_s), source.container
-                )
+                warm = without_start_ups(measured[index], self._sync_s)
+                thresholds.update(thresholds_of(warm, source.target, source.container, tolerance))
+                measured[index] = self._surges.applied(warm, source.container)
         self._surges.watch((autoscaler.namespace, autoscaler.name), thresholds)
         return replace(view, measured=tuple(measured), watches_surges=bool(thresholds))
 

@@ -283,3 +283,14 @@ async def test_a_start_up_spike_scales_nothing_but_lasting_load_does(scaled: Sca
     scaled.world.nodes.load = lambda _: 50
     await scaled.rounds()
     assert (await scaled.replicas() > 4) == scales
+
+
+async def test_pods_that_are_warming_up_are_not_scaled_away(scaled: Scaled) -> None:
+    await enable_surges(scaled)
+    await scaled.by(CPU)
+    await scaled.world.client.patch(Deployment, "web", {"spec": {"replicas": 8}})
+    await scaled.world.advance(SAMPLES_S + 2, step=1.0)
+    scaled.world.nodes.load = lambda _: 44
+    for _ in range(45):
+        await scaled.world.advance(1, step=1.0)
+        assert await scaled.replicas() == 8
