@@ -57,6 +57,7 @@ class _Superblock(NamedTuple):
     clean: bool
     dense: bool  # it has an inode for each block, so that small files can fill it
     ext4: bool
+    errors: int  # since the last full check
 
 
 def unsupported_reason() -> str:
@@ -162,12 +163,18 @@ def lacks_room(image: Path) -> bool:
 
 def has_failed(image: Path) -> bool:
     """Whether an error has made the mounted file system of an image read-only. Raises OSError."""
-    device = _device(image)
-    try:
-        options = Path("/proc/fs/ext4", Path(device).name, "options").read_text(encoding="utf-8") if device else ""
-    except FileNotFoundError:  # it is not mounted
+    if not (device := Path(_device(image)).name):
         return False
-    return not FAILED_OPTIONS.isdisjoint(options.split())
+    try:
+        options = Path("/proc/fs/ext4", device, "options").read_text(encoding="utf-8").split()
+        if not FAILED_OPTIONS.isdisjoint(options):
+            return True
+        # Linux 6.12 shows none of those options. The count was 0 at the mount, because e2fsck resets it.
+        return "errors=remount-ro" in options and int(Path("/sys/fs/ext4", device, "errors_count").read_bytes()) > 0
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.ENODEV):  # it is not mounted, or was unmounted just now
+            return False
+        raise
 
 
 def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) -> None:
@@ -245,8 +252,9 @@ def _check_and_grow(image: Path, size: int) -> None:
     superblock = _superblock(image)
     required_bytes = _with_overhead(size, dense=superblock.dense)
     grows = superblock.size < required_bytes
-    if grows or not superblock.clean:
-        run("e2fsck", "-p", *(["-f"] if grows else []), str(image), success_codes=(0, 1))
+    full_check = grows or superblock.errors > 0
+    if full_check or not superblock.clean:
+        run("e2fsck", "-p", *(["-f"] if full_check else []), str(image), success_codes=(0, 1))
     if grows:
         os.truncate(image, max(required_bytes, image.stat().st_size))
         run("resize2fs", str(image))
@@ -304,8 +312,11 @@ def _superblock(image: Path) -> _Superblock:
     (low,), (high,) = struct.unpack_from("<I", raw, 4), struct.unpack_from("<I", raw, 0x150)
     (magic, state), (features,) = struct.unpack_from("<HH", raw, 0x38), struct.unpack_from("<I", raw, 0x60)
     (inodes_per_group,) = struct.unpack_from("<I", raw, 0x28)
+    (errors,) = struct.unpack_from("<I", raw, 0x194)
     clean = state == CLEAN and not features & RECOVER
-    return _Superblock(int(low | high << 32) * BLOCK, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC)
+    return _Superblock(
+        int(low | high << 32) * BLOCK, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors
+    )
 
 
 def attach(image: Path, *, cancel_detach: bool = False) -> Path:

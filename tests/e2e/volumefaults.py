@@ -21,6 +21,7 @@ node without power).
 
 from __future__ import annotations
 
+import re
 import sys
 import tempfile
 from collections.abc import Callable
@@ -157,7 +158,9 @@ class VolumeFaults:
         self.lab.on(self.node, f"cat /dev/zero >{disk}/hog", check=False)
         eventually(lambda: self.conditions(name) == ["DiskFull"], "the claim says that the disk is full")
         write = ("exec", "-n", self.namespace, name, "--", "sh", "-c", "mktemp -d -p /data; sync /data")
-        eventually(lambda: "Read-only" in self.lab.run(*write).stderr, "the volume is read-only")
+        # Linux 6.12 fails every access with an I/O error instead.
+        refused = re.compile("Read-only|mktemp.*Input/output error")
+        eventually(lambda: refused.search(self.lab.run(*write).stderr), "the volume is read-only")
         self.lab.on(self.node, f"rm {disk}/hog")
         eventually(lambda: self.lab.run(*write).returncode == 0, "the volume is writable again")
         eventually(lambda: not self.conditions(name), "the claim says so")

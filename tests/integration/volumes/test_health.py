@@ -138,7 +138,22 @@ def test_a_reserved_volume_that_does_not_fit_is_refused_and_leaves_the_disk_free
     assert free(parent) > 32 * MIB
 
 
-def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_holds_it(disk: Disk) -> None:
+def test_an_old_error_count_does_not_make_a_volume_fail(disk: Disk) -> None:
+    image, place = disk.folder / "old.img", disk.folder / "old"
+    diskimage.create(image, 16 * MIB, formatted=True)
+    run("debugfs", "-w", "-R", "set_super_value error_count 1", str(image))
+    diskimage.mount(image, place, 16 * MIB)
+    try:
+        assert not diskimage.has_failed(image)
+    finally:
+        diskimage.remove(image, place)
+
+
+@pytest.mark.parametrize("shown", [diskimage.FAILED_OPTIONS, frozenset()], ids=["this kernel", "as in Linux 6.12"])
+def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_holds_it(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch, shown: frozenset[str]
+) -> None:
+    monkeypatch.setattr(diskimage, "FAILED_OPTIONS", shown)
     parent, use = small_disk(disk, 64), disk.use("2Gi")
     place = disk.plugin.set_up(use)
     with (place / "row").open("w") as container:
@@ -155,10 +170,11 @@ def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_hold
                     os.fsync(container.fileno())
                     run("sync", "--file-system", str(place))
             except OSError as error:
-                return error.errno == errno.EROFS
+                return error.errno in (errno.EROFS, errno.EIO)
             return False
 
         wait_until(write_fails, "the volume is read-only")
+        wait_until(lambda: disk.plugin.needs_remount(use, place), "the kernel has recorded the error")
         with pytest.raises(OSError, match="is full"):
             disk.plugin.set_up(use)
         (parent / "hog").unlink()
