@@ -73,7 +73,8 @@ class VolumeFaults:
 
     def last_written(self, name: str) -> int:
         """The last number that a writer said; waits for its first."""
-        return int(eventually(lambda: self.lab.log(self.namespace, name), f"{name} writes")[-1])
+        numbers = eventually(lambda: list(filter(str.isdigit, self.lab.log(self.namespace, name))), f"{name} writes")
+        return int(numbers[-1])
 
     def assert_kept(self, name: str, last: int) -> None:
         """Every number up to one that was said is in the claim, once and in order."""
