@@ -1,5 +1,7 @@
 """Which volumes are orphaned or missing, and which keep a node from being removed."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from steersman_cli.volumes import recovery, removal
@@ -61,3 +63,13 @@ def test_a_node_with_data_is_not_removed(volumes, on_disk, refused):
     refusal, check = removal.refusal("n1", listing, "--flag"), removal.refusal("n1", listing, "")
     assert (check.startswith("Removing n1 would delete") and "add --delete-volumes to" in check) == refused
     assert ("\n  a " in refusal and "--flag" in refusal) if refused else refusal == ""
+
+
+def test_a_claims_name_means_its_own_volume_except_when_deleting():
+    old, new = (
+        SimpleNamespace(name=status, status=status, claim="shop/db", node="n") for status in ("Released", "Bound")
+    )
+    assert recovery.select([old, new], "db", "shop", orphans_first=False) is new
+    assert recovery.select([old], "db", "shop", orphans_first=False) is old
+    with pytest.raises(recovery.VolumeError, match="several"):
+        recovery.select([old, new], "db", "shop", orphans_first=True)
