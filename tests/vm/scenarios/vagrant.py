@@ -133,7 +133,7 @@ def reboot(host: Workstation) -> None:
 
 def suspend(host: Workstation) -> None:
     """A suspended machine sets its clock when it resumes."""
-    host.vagrant("suspend", "node-1")
+    assert "Suspending domain" in host.vagrant("suspend", "node-1")  # it also exits with 0 if it does nothing
     time.sleep(SUSPENDED_S)
     host.vagrant("resume", "node-1")
 
