@@ -53,7 +53,7 @@ _SITE = "tests/provisioning/test_site.py"
 _UPGRADES = "python -u -m tests.provisioning.upgrades"
 _APISERVER = '"$(command -v kube-apiserver)"'
 _SUITES = (
-    Suite("default", "Plain ./check: lint, and every module without a suite marker", (DEFAULT,), duration="17 min"),
+    Suite("default", "Plain ./check: lint, and every module without a suite marker", (DEFAULT,), duration="25 min"),
     # Generated cases, of which the default suite runs a sample.
     Suite(
         "simulations",
