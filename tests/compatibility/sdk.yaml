@@ -12,6 +12,8 @@ steersman.annotations.BY_LEASE: value
 steersman.annotations.DNS_ALIASES: value
 steersman.annotations.DNS_GROUP: value
 steersman.annotations.EVENT_CAUSE: value
+steersman.annotations.EVENT_CHECK: value
+steersman.annotations.EVENT_FIX: value
 steersman.annotations.EVENT_SECRET: value
 steersman.annotations.FENCING: value
 steersman.annotations.JOB_FAILED: value
