@@ -11,6 +11,7 @@ form, because older agents and members read it.
 from __future__ import annotations
 
 import zlib
+from abc import abstractmethod
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import ClassVar, Final, Self
@@ -42,7 +43,9 @@ class ConditionFields(msgspec.Struct, frozen=True, rename="camel", omit_defaults
         return cls.from_old_message(condition.message)
 
     @classmethod
+    @abstractmethod
     def from_old_message(cls, message: str) -> Self | None:
+        """Parse the message of an agent before 0.5.0. Each condition has its own form."""
         raise NotImplementedError
 
 

@@ -57,6 +57,11 @@ def belongs_to(volume: Document, claim: Document) -> bool:
     return bool((volume["spec"].get("claimRef") or {}).get("uid") == claim["metadata"]["uid"])
 
 
+def deletion_claim(directory: str) -> str:
+    """Return the name of the nonexistent claim for which an orphan is reserved while it is being deleted."""
+    return f"deleting-{directory}"
+
+
 def claim_users(pods: Iterable[Pod], claim: str) -> list[Pod]:
     """Return those of a namespace's pods that may have a claim mounted: the scheduled, unfinished ones that name it."""
     return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]

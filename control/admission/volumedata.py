@@ -16,7 +16,15 @@ from steersman_common import localvolumes as local
 from steersman_common import trash
 from steersman_common.shell import shell_command
 from steersman_common.trash import TrashedVolume
-from steersman_common.volumedata import Document, State, belongs_to, claim_users, is_provisioned, volume_state
+from steersman_common.volumedata import (
+    Document,
+    State,
+    belongs_to,
+    claim_users,
+    deletion_claim,
+    is_provisioned,
+    volume_state,
+)
 
 
 def admit_claim(request: Request, view: View) -> ApiError | None:
@@ -87,7 +95,7 @@ def _path_problem(new: Document, view: View) -> str:
         ):
             return f"{path} on {node} has the data of the volume {other_name}: choose another node"
         is_original = _annotations(other).get(local.MOVED_FROM, "").startswith(f"{node}/")
-        is_deletion = (new["spec"].get("claimRef") or {}).get("name") == f"deleting-{directory}"
+        is_deletion = (new["spec"].get("claimRef") or {}).get("name") == deletion_claim(directory)
         if other and is_original and is_deletion and _is_lost(other, view):
             return f"{path} on {node} is the last copy of {other_name}, whose moved data is missing: adopt it"
     # Trashed data looks orphaned to a user who may not list the trash, or on a second node that sees the same disk.

@@ -24,7 +24,7 @@ from steersman_cli.volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATI
 from steersman_common import localvolumes as local
 from steersman_common.shell import shell_command
 from steersman_common.trash import PERIOD, TrashedVolume
-from steersman_common.volumedata import DATA_ID, is_provisioned
+from steersman_common.volumedata import DATA_ID, deletion_claim, is_provisioned
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"
@@ -132,7 +132,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
     if volume.status == ORPHANED:
         document = await _document_for(client, volume)
         # Reserved for a claim that does not exist, so that no other claim takes it meanwhile.
-        document["spec"]["claimRef"] = {"namespace": "kube-system", "name": f"deleting-{volume.name}"}
+        document["spec"]["claimRef"] = {"namespace": "kube-system", "name": deletion_claim(volume.name)}
         document = await client.create(document)
     name, reference = document["metadata"]["name"], document["spec"].get("claimRef")
 
@@ -159,7 +159,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
 
 def is_being_erased(volume: Volume) -> bool:
     """Whether this is the PersistentVolume that `delete` created for an orphan. `delete` can continue with it."""
-    return volume.claim == f"kube-system/deleting-{PurePosixPath(volume.path).name}"
+    return volume.claim == f"kube-system/{deletion_claim(PurePosixPath(volume.path).name)}"
 
 
 def _check_unclaimed(volume: Volume, rule: str) -> None:

@@ -15,7 +15,6 @@ from control.insight.why.view import View, per_view
 from control.registry import Resource
 from control.store.interface import Cause
 from steersman._document import Document
-from steersman.types import KubeObject
 from steersman.types.core import ObjectReference
 from steersman_common.changes import walk
 from steersman_common.savedobjects import controller_of, core_kind, owner_uids
@@ -182,10 +181,6 @@ def _services(view: View, namespace: str) -> dict[str, Key]:
 def is_program_input(path: str) -> bool:
     """Whether a field's value is passed to a program, as a variable, an argument or a file."""
     return bool(_PROGRAM_INPUT.search(path))
-
-
-def is_controlled_by(obj: KubeObject, *owners: KubeObject) -> bool:
-    return obj.metadata.controller is not None and obj.metadata.controller.uid in (owner.uid for owner in owners)
 
 
 def owned(view: View, owner: Key) -> list[Key]:

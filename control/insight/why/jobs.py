@@ -10,6 +10,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from control import cron
+from control.controllers.framework.ownerreferences import controlled_by
 from control.insight.why import graph, pods, refusals, timeline, workloads
 from control.insight.why.explanation import (
     Explanation,
@@ -119,7 +120,7 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
         return
     next_run = f"next run at {rfc3339(next_time)}"
     due = Finding(text=f"schedule {spec.schedule} ({spec.time_zone or 'UTC'}): {next_run}")
-    jobs = [job for job in view.list(Job, cron_job.namespace) if graph.is_controlled_by(job, cron_job)]
+    jobs = [job for job in view.list(Job, cron_job.namespace) if controlled_by(job, cron_job)]
     # A Job that has just started says nothing yet, so the one before it counts until a Job succeeds.
     for position, job in enumerate(sorted(jobs, key=lambda job: job.metadata.creation_timestamp, reverse=True)[:3]):
         if (problem := next(examine(view, job))).grade is Grade.FINE:

@@ -46,17 +46,14 @@ def explain(view: View, pod: Pod, container: Container, kind: str, failure: str,
     probe = probe_of(container, kind) or Probe()
     failure = failure if probe.exec else failure.rpartition("connect: ")[2]  # the start repeats the probe's settings
     subject = f"the {kind} probe of container {container.name}"
-    field, number = (
-        Field.of(pod, container, f"{kind}Probe.{'exec.command' if probe.exec else _handler(probe)}"),
-        _port_number(container, probe),
-    )
+    handler = "exec.command" if probe.exec else _handler(probe)
+    field, number = Field.of(pod, container, f"{kind}Probe.{handler}"), _port_number(container, probe)
     sockets = _tcp_sockets(view, pod, container, probe)
     remedy = Fix("check the container's log, or change the probe", workload)
     if not (failure and sockets.listening and (fault := listeners.fault(sockets, "TCP", number, pod.status.pod_ip))):
         outcome = f"fails: {failure.splitlines()[0][-MAX_FAILURE_LENGTH:]}" if failure else "has not succeeded yet"
         is_down = "refused" in failure and not (probe.exec or sockets.listening)
         parts = next((parts for sign, parts in SUSPECTS.items() if re.search(sign, failure)), ["{}"])
-        handler = field.path.partition("Probe.")[2]
         paths = [f"{kind}Probe.{part.format(handler)}" for part in parts]
         if is_down and kind != "readiness":  # the program may need more time
             outcome += f", and allows {allowed_s(probe)} s for the start"

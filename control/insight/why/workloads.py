@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from control.controllers.framework.ownerreferences import controlled_by
 from control.insight.why import graph, placement, podnetwork, pods, refusals
 from control.insight.why.explanation import (
     Explanation,
@@ -67,7 +68,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, target):
         yield absent.behind(state if ready < desired else "is stuck in a rollout")
     owners = _pod_owners(view, workload)
-    workload_pods = [pod for pod in _pods(view, workload) if graph.is_controlled_by(pod, *owners)]
+    workload_pods = [pod for pod in _pods(view, workload) if any(controlled_by(pod, owner) for owner in owners)]
     rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))
     refused = rejections[0] if rejections else None
     if refused is not None and ready < desired:
@@ -116,7 +117,7 @@ def _unready_problem(
         newest = max(
             owners, key=lambda owner: int(owner.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
         )
-        updated_pods = [pod for pod in workload_pods if graph.is_controlled_by(pod, newest)]
+        updated_pods = [pod for pod in workload_pods if controlled_by(pod, newest)]
     problem = pods.worst_of_unready(view, updated_pods)
     if problem is None and len(updated_pods) < len(workload_pods):
         problem = pods.worst_of_unready(view, workload_pods)
@@ -187,7 +188,7 @@ def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:
     """Return the direct owners of a workload's pods: a Deployment's ReplicaSets, or else the workload itself."""
     if not isinstance(workload, Deployment):
         return (workload,)
-    return [entry for entry in view.list(ReplicaSet, workload.namespace) if graph.is_controlled_by(entry, workload)]
+    return [entry for entry in view.list(ReplicaSet, workload.namespace) if controlled_by(entry, workload)]
 
 
 def _pods(view: View, workload: Replicated) -> Sequence[Pod]:
