@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from ipaddress import ip_address
 from typing import Any
 
 import pytest
@@ -39,7 +40,9 @@ def gateway_objects() -> list[dict[str, Any]]:
 
 def test_certificates_are_issued_served_and_renewed_by_a_new_leader(tmp_path) -> None:
     [grpc_port] = free_ports(1)
-    address = Topology("any", 1, 1, grpc_port).balancer_addresses.partition("-")[0]  # the proxies get the pool's first
+    # The Gateway is created first, and gets the pool's first address. The Ingresses share the second.
+    gateway_address = Topology("any", 1, 1, grpc_port).balancer_addresses.partition("-")[0]
+    address = str(ip_address(gateway_address) + 1)
     with workstation() as station:
         world, server_pem = station.world, station.world.directory / "server.pem"
         options = {"listen": names.WORKSTATION_ADDRESS, "validate_at": (address, 80), "command": world.command}
@@ -56,13 +59,16 @@ def test_certificates_are_issued_served_and_renewed_by_a_new_leader(tmp_path) ->
                 *(f"--control-flag={flag}" for flag in flags),
             )
             world.run("curl", "-fo", root, f"https://{names.ACME}:{ca.management_port}/roots/0")
+            record = json.dumps({"host": "gateway.example", "addresses": [gateway_address]})
+            world.run("curl", "-fd", record, f"http://127.0.0.1:{ca.dns_management_port}/add-a")
 
             def steer(*arguments: str, stdin: str = "") -> str:
                 return station.output(STEER, "--cluster", name, *arguments, stdin=stdin)
 
             def fetch(host: str, write_out: str = "%{http_code}") -> str:
                 """The page and curl's `write_out`, if the certificate is valid."""
-                argv = ("--cacert", root, "--resolve", f"{host}:443:{address}", "-w", write_out, f"https://{host}/")
+                server = gateway_address if host == "gateway.example" else address
+                argv = ("--cacert", root, "--resolve", f"{host}:443:{server}", "-w", write_out, f"https://{host}/")
                 done = world.run("curl", "-s", "-m", "5", *argv, check=False)
                 return "" if done.returncode else done.stdout
 

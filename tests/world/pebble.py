@@ -23,6 +23,7 @@ class Pebble:
 
     port: int
     management_port: int
+    dns_management_port: int  # on the loopback address; /add-a gives a host another address than `validate_at`
     log: Path
 
     def count(self, text: str) -> int:
@@ -60,7 +61,7 @@ def pebble(
         ],
         [f"{PROGRAMS}/pebble", f"-config={folder}/pebble.json", f"-dnsserver={dns}", "-strict"],
     )
-    server = Pebble(port, management_port, folder / "pebble.log")
+    server = Pebble(port, management_port, dns_management_port, folder / "pebble.log")
     environment = {**os.environ, "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "15"}
     with ExitStack() as cleanup:
         log = cleanup.enter_context(server.log.open("w"))
