@@ -52,8 +52,10 @@ def select(volumes: Sequence[Volume], name: str, namespace: str, *, orphans_firs
     """The volume with this name, or that of the claim with this name. Raises VolumeError."""
     matches = matching(volumes, name, namespace)
     matches = [volume for volume in matches if (volume.status == ORPHANED) == orphans_first] or matches
-    if not orphans_first:  # a released volume still has the name of its deleted claim
-        matches = [volume for volume in matches if volume.status not in UNCLAIMED] or matches
+    if not orphans_first and all(volume.name != name for volume in matches):
+        # A released volume still has the name of its deleted claim.
+        bound = [volume for volume in matches if volume.document.get("status", {}).get("phase") == "Bound"]
+        matches = bound or matches
     if not matches:
         claim = name if "/" in name else f"{namespace}/{name}"
         hint = suggestion(volumes, name) or "See `steer volume list`"

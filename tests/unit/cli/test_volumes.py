@@ -1,7 +1,5 @@
 """Which volumes are orphaned or missing, and which keep a node from being removed."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from steersman_cli.volumes import recovery, removal
@@ -65,11 +63,17 @@ def test_a_node_with_data_is_not_removed(volumes, on_disk, refused):
     assert ("\n  a " in refusal and "--flag" in refusal) if refused else refusal == ""
 
 
-def test_a_claims_name_means_its_own_volume_except_when_deleting():
-    old, new = (
-        SimpleNamespace(name=status, status=status, claim="shop/db", node="n") for status in ("Released", "Bound")
-    )
+@pytest.mark.parametrize("old_node", ["n1", "gone"])
+def test_a_claims_name_means_its_own_volume_except_when_deleting(old_node):
+    def volume(name, **options):
+        document = stored(name, **options)
+        document["spec"]["claimRef"]["name"] = "db"
+        return compare([document], NODES, {})[0]
+
+    old, new = volume("old", node=old_node, phase="Released"), volume("new")
     assert recovery.select([old, new], "db", "shop", orphans_first=False) is new
     assert recovery.select([old], "db", "shop", orphans_first=False) is old
     with pytest.raises(recovery.VolumeError, match="several"):
         recovery.select([old, new], "db", "shop", orphans_first=True)
+    with pytest.raises(recovery.VolumeError, match="several"):
+        recovery.select([volume("db", phase="Released"), new], "db", "shop", orphans_first=False)
