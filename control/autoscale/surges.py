@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.autoscale.proposals import Measurement
-from control.autoscale.replicas import Sample, UnusableMetricError, group, request_of
+from control.autoscale.replicas import CPU_INITIALIZATION, Sample, UnusableMetricError, group, request_of
 from steersman import quantity
 from steersman.clock import Clock
 from steersman.types.autoscaling import MetricTarget
@@ -24,7 +24,6 @@ from steersman_common import surges
 RISE: Final = 1.5  # a surge is this far above the pod's average too, so that noise around the target is not one
 WARM_UP_S: Final = 15.0  # for this long after a pod becomes ready, its CPU usage is taken for its start-up
 SURGE_AGE: Final = dt.timedelta(seconds=WARM_UP_S + surges.READINGS)  # how long a pod must have been ready
-LATEST_WARM_UP: Final = dt.timedelta(minutes=1)  # after the start; later readiness may be the flapping of overload
 EXPIRY_S: Final = 20.0  # an agent repeats its report after each measurement, and the last one can be lost
 
 Autoscaler = tuple[str, str]  # namespace and name
@@ -35,7 +34,7 @@ def without_start_ups(measured: Measurement, sync_s: float) -> Measurement:
     samples, warm_up = dict(measured.samples), dt.timedelta(seconds=min(WARM_UP_S, sync_s))
     for pod in measured.pods:
         if (sample := samples.get(pod.name)) and pod.ready and pod.ready_changed and pod.started:
-            began = min(pod.ready_changed, pod.started + LATEST_WARM_UP)
+            began = min(pod.ready_changed, pod.started + CPU_INITIALIZATION)  # an old pod may flap from overload
             if began <= sample.at < began + warm_up + sample.window:
                 del samples[pod.name]
     return replace(measured, samples=samples)

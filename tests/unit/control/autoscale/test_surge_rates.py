@@ -4,7 +4,7 @@ import datetime as dt
 
 from control.autoscale.proposals import Measurement
 from control.autoscale.replicas import PodMetricsInfo, Sample
-from control.autoscale.surges import Surges
+from control.autoscale.surges import Surges, without_start_ups
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 
@@ -21,3 +21,9 @@ def test_a_terminating_pods_surge_does_not_make_the_others_look_idle():
     surges.watch(("default", "web"), {"old/": 75})
     surges.report("node", node_pb2.CpuRates(millicores={"old/": 900}))
     assert surges.applied(measured, "") == measured
+
+
+def test_a_pod_has_its_warm_up_after_a_slow_pull():
+    now, second = ManualClock().now(), dt.timedelta(seconds=1)
+    pod = PodMetricsInfo("web", started=now - 110 * second, ready_changed=now - 20 * second)
+    assert not without_start_ups(Measurement({"web": Sample(900, now, 15 * second)}, pods=(pod,)), 15).samples
