@@ -96,7 +96,7 @@ def test_an_upgrade_fails_no_request_and_restarts_no_container(site: Site, tmp_p
             host,
             (
                 f"readlink /opt/steersman/current; tr '\\0' '\\n' </proc/$(systemctl show -P MainPID {unit})/cmdline "
-                "| grep bin/python3"
+                "| head -n 1"
             ),
         )
         assert runs.count(name) == 2, runs

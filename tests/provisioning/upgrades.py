@@ -26,6 +26,7 @@ from pathlib import Path
 import pytest
 
 from control.ca.files import PkiFolder
+from installer.upgradecheck import downgrade
 from lab.balancer import enter_network
 from lab.drill.applications import pod
 from lab.topology import STATE_ROOT, Host
@@ -36,10 +37,12 @@ from steersman_common.images.reference import parse
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site
 from tests.provisioning.upgrade_load import Applications
 
-RELEASES = {"0.2.0": "819019e", "0.3.0": "9639cb6"}  # the commit of each version
+RELEASES = {"0.4.0": "2e121bd1", "0.3.0": "9639cb6", "0.2.0": "819019e"}  # the commit of each version
 ARCHIVE = RELEASE.relative_to(ROOT)
 STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
-CONFIGURATION = "tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"
+CONFIGURATION = """
+GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
+tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"""
 RUNNING_VERSIONS = """
 for pid in $(systemctl show -P MainPID steersman-control steersman-node); do
   [ $pid = 0 ] || head -n 1 "$(grep -om 1 '/opt/steersman/releases/[^/]*' /proc/$pid/maps)/VERSION"
@@ -65,6 +68,7 @@ class Trial:
         self.version, self.checkout = version, released(version)
         self.archive = self.checkout / ARCHIVE
         self.ansible = ansible or version == "0.2.0"  # which has no `steer cluster init`
+        self.rolls_back_with_ansible = ansible
         name = f"upgrade-{version.replace('.', '')}"
         self.site = site = Site(3, 1, STATE_ROOT / name / "home", name)
         self.first, self.hosts = site.topology.controls[0], (*site.topology.controls, *site.topology.workers)
@@ -145,23 +149,32 @@ class Trial:
                 self._applications.client.create(pod("labelled", securityContext={"seLinuxOptions": {"level": "s0"}}))
 
     def upgrade(self) -> None:
-        """Upgrade the other hosts."""
+        """Upgrade the other hosts, and adopt the newer defaults that allow a rollback."""
         with self._applications.undisturbed():
             if self.ansible:
                 self.site.must_play("upgrade.yml")
             else:
                 self._upgrade(str(RELEASE))
+            offered = {row["name"] for row in json.loads(self.site.steer("cluster", "defaults", "-ojson"))["defaults"]}
+            self.site.steer("cluster", "defaults", *(f"--adopt={name}" for name in offered - downgrade.CHECKS.keys()))
         self._expect_upgraded(*self.hosts)
-        assert "volume-trash" in self.site.steer("cluster", "defaults")
+        assert "source-address-check" in offered
+        assert ("volume-trash" in offered) == (self.version in ("0.2.0", "0.3.0"))
 
     def rollback(self) -> None:
         """Change a flag, and roll all hosts back to their earlier release, flags and files."""
         with self._applications.undisturbed():
             self.site.on(self.first, "steer cluster init --node-flag=--pod-max-pids=5000")
-            self._upgrade("--rollback")
+            if self.rolls_back_with_ansible:
+                self.site.must_play("upgrade.yml", steersman_release=str(self.archive))
+            else:
+                self._upgrade("--rollback")
         self._expect_upgraded()
         before, after = json.loads((self.site.home / "configuration.json").read_text()), self._configuration()
-        assert after == before, "\n".join(difflib.unified_diff(before, after))
+        if self.rolls_back_with_ansible:  # which applies the inventory, and restores no files
+            assert "--pod-max-pids" not in "".join(after)
+        else:
+            assert after == before, "\n".join(difflib.unified_diff(before, after))
 
     def shell(self) -> None:
         """Open a shell on the first host."""
@@ -213,7 +226,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("steps", nargs="*", metavar="STEP", help=f"{', '.join(STEPS)}, shell or down")
     parser.add_argument("--from", dest="version", choices=RELEASES, help="only this version")
-    parser.add_argument("--ansible", action="store_true", help="install and upgrade every version with the playbooks")
+    parser.add_argument("--ansible", action="store_true", help="install, upgrade and roll back with the playbooks")
     parser.add_argument("--keep", action="store_true", help="keep the hosts; implied by STEP")
     arguments = parser.parse_args()
     steps = arguments.steps or STEPS
