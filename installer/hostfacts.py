@@ -178,6 +178,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "other_owner": other_owner(required.address, links or []),
         "pythons": pythons(),
         "read_only": [path for path in written if has_mount_flag(path, os.ST_RDONLY)],
+        "release_mib": RELEASE_MIB,
         "releases": sorted(path.parent.name for path in releases.glob("*/VERSION")),
         "time": time.time(),
         "taken_ports": [] if has_member else listening(required.ports),
@@ -255,6 +256,7 @@ def main(argument: str) -> None:
     types = {name: type(default) for name, default in Requirements._field_defaults.items()}
     required = Requirements(**{name: types.get(name, str)(value) for name, value in given.items()})
     facts = read(required)
+    print()  # ends the last line that a login script has printed
     print(json.dumps({**facts, "problems": judge(facts, required)}))
 
 

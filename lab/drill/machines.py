@@ -170,7 +170,7 @@ class Machines:
         try:
             result = subprocess.run(
                 [*argv, AS_ROOT],
-                input=script,
+                input=sshcommand.marked(script),
                 capture_output=True,
                 text=True,
                 timeout=COMMAND_S,
@@ -182,7 +182,7 @@ class Machines:
         if result.returncode:
             reason = result.stderr.strip()[-500:] or f"exit code {result.returncode}"
             raise LabError(f"{host} (via `{shlex.join(argv)}`): {reason}")
-        return result.stdout
+        return sshcommand.own_output(result.stdout)
 
 
 def _require(test: str, otherwise: str) -> str:

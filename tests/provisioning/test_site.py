@@ -21,6 +21,7 @@ TAKEN = "172.29.0.50"  # an address that two hosts have
 def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: Site) -> None:
     control, node = (*site.topology.controls, *site.topology.workers)
     site.on(control, "mkdir /etc/other && echo 'other 0123456789ab' >/etc/other/cluster")
+    site.on(control, "echo 'printf Welcome' >.bashrc")  # this precedes the output of every command
     right = site.inventory
     site.inventory = copy.deepcopy(right)
     site.inventory["all"]["children"]["control"]["hosts"][control.name]["steersman_address"] = TAKEN
@@ -34,7 +35,7 @@ def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: 
         site.inventory = right
         for host in (control, node):
             site.on(host, f"ip address delete {TAKEN}/24 dev eth0")
-        site.on(control, "rm -r /etc/other")
+        site.on(control, "rm -r /etc/other .bashrc")
 
     assert result.code != 0
     assert set(result.changed.values()) == {0}

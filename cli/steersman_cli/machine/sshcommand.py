@@ -7,6 +7,8 @@ from collections.abc import Sequence
 
 import click
 
+OUTPUT_MARK = "steersman-output-begins"
+
 
 def parse(_context: click.Context, _parameter: click.Parameter, command: str | None) -> list[str]:
     """Check the value of --ssh, and split it into arguments. This is the option's click callback."""
@@ -22,3 +24,12 @@ def parse(_context: click.Context, _parameter: click.Parameter, command: str | N
 
 def for_host(command: Sequence[str], name: str, address: str) -> list[str]:
     return [word.replace("{name}", name).replace("{address}", address) for word in command]
+
+
+def marked(script: str) -> str:
+    """Return a script whose output `own_output` can tell from that of a login script, such as .bashrc."""
+    return f"echo {OUTPUT_MARK}; {script}"
+
+
+def own_output(output: str) -> str:
+    return output.split(f"{OUTPUT_MARK}\n", 1)[-1]

@@ -13,3 +13,11 @@ def test_ipv6_hosts_are_split_with_ipv6_rules(monkeypatch):
             "ip -6 rule add priority 1 ipproto tcp sport 22 lookup main",
             "ip -6 rule add priority 2 to fd00::b blackhole",
         ]
+
+
+def test_the_output_of_a_login_script_is_ignored():
+    client = Mock(list=lambda _kind: [])
+    client.cluster_status().members = []
+    machines = Machines("test", client, ["sh", "-c", "echo Welcome to {name}; sh -e"], 1)
+    machines._addresses["a"] = ""
+    assert machines.uptime("a") > 0
