@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from installer import interpreter, packing, units
+from installer import hostfacts, interpreter, packing, units
 from installer.flags import Flags
 from installer.host import CommandError, Host, InstallError, run
 from installer.packing import Release
@@ -50,10 +50,15 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
     if (directory / packing.VERSION_FILE).exists():
         return directory
     python = interpreter.find(release.platform)
-    host.directory(host.layout.releases)
     partial = directory.with_name(f"{release.id}.part")
     for incomplete in (partial, directory):
         shutil.rmtree(incomplete, ignore_errors=True)
+    if (free_mib := hostfacts.free_mib(directory)) < hostfacts.RELEASE_MIB:
+        raise InstallError(
+            f"release {release} was not installed, because only {free_mib} MiB are free for {host.layout.home}: at least "
+            f"{hostfacts.RELEASE_MIB} MiB are required"
+        )
+    host.directory(host.layout.releases)
     host.change(directory)
     try:
         fill(partial)

@@ -176,6 +176,8 @@ def _revert(host: Host, servers: dict[str, Flags], journal: Journal, timeout_s: 
     _restart(host, servers, timeout_s)
     saved.forget_system_files(host, origin)
     host.remove(host.layout.upgrade_journal)
+    if not journal.is_rollback:
+        release.remove_unused(host)
 
 
 def _write_units(host: Host, servers: dict[str, Flags]) -> None:
@@ -319,18 +321,16 @@ def over_ssh(
     """
 
     def on(name: str, script: str, stdin: Path = Path("/dev/null")) -> str:
-        command = sshcommand.for_host(ssh, name, hosts[name])
+        command = [*sshcommand.for_host(ssh, name, hosts[name]), shlex.join(["sh", "-ec", sshcommand.marked(script)])]
         with stdin.open("rb") as source:
-            done = subprocess.run(
-                [*command, f"sh -ec {shlex.quote(script)}"], stdin=source, capture_output=True, check=False
-            )
+            done = subprocess.run(command, stdin=source, capture_output=True, check=False)
         if done.returncode != 0:
             upgraded = ", ".join(result["name"] for result in results) or "none"
             raise InstallError(
                 f"{name}: {done.stderr.decode(errors='replace').strip()}\nThe remaining hosts were not changed. "
                 f"Finished hosts: {upgraded}"
             )
-        return done.stdout.decode()
+        return sshcommand.own_output(done.stdout.decode(errors="replace"))
 
     def platform_of(name: str) -> packing.Platform:
         python = on(name, NEW_PYTHON).strip().rpartition("/python")[2]

@@ -314,3 +314,10 @@ def test_the_ip_family_must_fit_the_address_and_cannot_change(machine: Machine) 
     machine.steer(f"{INIT} --ip-family dual")
     assert re.search(r"--ip-family\W+dual", machine.layout.unit(MEMBER).read_text())
     assert "--ip-family cannot be changed" in machine.steer(f"{INIT} --ip-family ipv4", status=1).output
+
+
+def test_failed_upgrades_do_not_pile_up_releases(machine: Machine) -> None:
+    upgraded(machine)
+    machine.steer("upgrade v3.tgz", interrupt="fail at systemctl restart #1", status=None)
+    machine.steer("upgrade broken.tgz", status=1)
+    assert {path.name for path in machine.layout.releases.iterdir()} == {*releases(machine)} == {"v1", "v2"}

@@ -15,6 +15,7 @@ from installer.upgradecheck import downgrade
 from steersman.errors import unavailable
 from steersman.types import Node
 from steersman.version import VERSION
+from steersman_cli.machine import sshcommand
 from tests.unit.installer.checks import checks
 
 
@@ -53,7 +54,7 @@ def test_over_ssh_no_host_is_changed_without_the_override(monkeypatch):
         elif "--rollback" in script:
             rollbacks.append(script)
             output = '{"warnings": []}'
-        return Mock(returncode=0, stdout=output.encode())
+        return Mock(returncode=0, stdout=f"A login script's greeting{sshcommand.OUTPUT_MARK}\n{output}".encode())
 
     rollbacks = []
     monkeypatch.setattr(subprocess, "run", ssh)
