@@ -38,8 +38,9 @@ def fenced_by_lease(pod: KubeObject) -> bool:
     return pod.metadata.annotations.get(FENCING) == BY_LEASE
 
 
-# On Events: the facts that `steer why` reads. An Event's message is only for people.
+# On Events: the facts that `steer why`, `doctor` and `trace` read. An Event's message is only for people.
 EVENT_CAUSE: Final = "steersman.io/cause"
 EVENT_CHECK: Final = "steersman.io/check"
 EVENT_FIX: Final = "steersman.io/fix"
+EVENT_PULLED_IMAGE: Final = "steersman.io/pulled-image"
 EVENT_SECRET: Final = "steersman.io/secret"  # noqa: S105 - a key, not a password

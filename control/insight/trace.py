@@ -27,6 +27,7 @@ from control.store.history import PastWrite
 from steersman.clock import rfc3339_micro
 from steersman.traces import Span, Trace
 from steersman.types import Event, KubeObject, Pod
+from steersman_common.annotations import EVENT_PULLED_IMAGE
 
 PARTS: Final = ("schedule", "setup", "pull", "start", "probe")  # the steps of a pod's start, in order
 ACTIVITIES: Final = {
@@ -246,10 +247,16 @@ def _steps_on_node(events: Sequence[Event]) -> Iterator[_Step]:
         if first:
             yield _Step("setup", "set up network and volumes", when)
             first = False
-        if event.reason == "Pulled" and event.message.startswith("Successfully"):
-            yield _Step("pull", f"pull {event.message.partition(chr(34))[2].partition(chr(34))[0]}", when)
+        if event.reason == "Pulled" and (image := _pulled_image(event)):
+            yield _Step("pull", f"pull {image}", when)
         elif event.reason == "Started":
             yield _Step("start", f"start {container}", when)
+
+
+def _pulled_image(event: Event) -> str:
+    """Return the image of a Pulled event, or "" if it was already present. Agents before 0.5.0 give no annotation."""
+    annotated = event.metadata.annotations.get(EVENT_PULLED_IMAGE)
+    return annotated or event.message.partition('Successfully pulled image "')[2].partition('"')[0]
 
 
 def stamp(event: Event) -> float | None:

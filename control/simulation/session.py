@@ -17,6 +17,7 @@ from google.protobuf.message_factory import GetMessageClass
 from control import registry
 from control.api.audit.messages import attributes_of
 from control.api.local import LocalTransport
+from control.api.pythonpolicies.definition import GROUP, PLURAL
 from control.api.simulations import Start, UndoForecast
 from control.registry import Resource
 from control.simulation import forecast, undo
@@ -189,6 +190,9 @@ class Simulation:
         result.assumptions.extend(self.cluster.assumptions)
         for number, refused in enumerate(self._refused.values()):
             result.refused.insert(number, refused)
+        for policy in self.cluster.policies.present():
+            if policy.admission_failure and may(kinds.find(name=f"{PLURAL}.{GROUP}"), "", policy.name):
+                result.failed_policies.add(name=policy.name, reason=policy.admission_failure)
         return result
 
 

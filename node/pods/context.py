@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
+from node.events import Annotations
 from node.pods.host import PodHost
 from node.pods.state import ContainerLocal, PodLocal
 from node.runtime import interface as rt
@@ -54,6 +55,6 @@ class ContainerContext(Protocol):
     spec: Container
     local: ContainerLocal
 
-    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def event(self, reason: str, message: str, *, warning: bool = False, annotations: Annotations = None) -> None:
         """Record an event about the container."""
         ...

@@ -6,6 +6,7 @@ from node.pods.context import ContainerContext
 from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_secrets
 from node.runtime import interface as rt
+from steersman_common.annotations import EVENT_PULLED_IMAGE
 from steersman_common.durations import go_duration
 
 
@@ -61,6 +62,7 @@ class ContainerImages:
             "Pulled",
             f'Successfully pulled image "{name}" in {go_duration(now - began)}'
             f" ({go_duration(now - requested_at)} including waiting). Image size: {image.size_bytes} bytes.",
+            annotations={EVENT_PULLED_IMAGE: name},
         )
         return image
 

@@ -24,6 +24,7 @@ from itertools import dropwhile
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Protocol, Self
 
+from steersman import _causes
 from steersman._streamframes import FRAME_BYTES, Send, send_input
 from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
@@ -75,7 +76,7 @@ def ended(frame: pb.StreamFrame | None) -> int:
         case "exit":
             assert frame is not None
             if frame.exit.error:
-                raise ApiError("InternalError", f"error executing command in container: {frame.exit.error}")
+                raise _causes.command_not_started(frame.exit.error)
             return int(frame.exit.code)
         case "refused":
             assert frame is not None

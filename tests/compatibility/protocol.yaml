@@ -346,6 +346,7 @@ steersman.v1.Forecast.Thing.workload: 6 string
 steersman.v1.Forecast.assumptions: 11 repeated string
 steersman.v1.Forecast.changed: 5 repeated steersman.v1.Forecast.Thing
 steersman.v1.Forecast.endangered: 12 repeated steersman.v1.Forecast.Thing
+steersman.v1.Forecast.failed_policies: 13 repeated steersman.v1.Forecast.Thing
 steersman.v1.Forecast.hidden: 10 int32
 steersman.v1.Forecast.made: 4 repeated steersman.v1.Forecast.Thing
 steersman.v1.Forecast.moved: 7 repeated steersman.v1.Forecast.Move

@@ -14,6 +14,7 @@ steersman.annotations.DNS_GROUP: value
 steersman.annotations.EVENT_CAUSE: value
 steersman.annotations.EVENT_CHECK: value
 steersman.annotations.EVENT_FIX: value
+steersman.annotations.EVENT_PULLED_IMAGE: value
 steersman.annotations.EVENT_SECRET: value
 steersman.annotations.FENCING: value
 steersman.annotations.JOB_FAILED: value
@@ -58,6 +59,7 @@ steersman.cache.decode: steersman._objects.decode
 steersman.cache.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.cache.time_limit: steersman._timeouts.time_limit
 steersman.cancellation: module
+steersman.cancellation.cancel_all: async (*tasks)
 steersman.cancellation.cancel_and_wait: async (task)
 steersman.cancellation.is_cancelled: ()
 steersman.changes: module

@@ -76,7 +76,7 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Omission(msgspec.Struct, frozen=True):
-    """Something that a backup lacks."""
+    """Something that a backup lacks. Restores look entries up by `what`, so its wording is part of the stored format."""
 
     what: str
     reason: str

@@ -25,13 +25,19 @@ REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Dep
 
 
 class Remover:
-    """Stops and removes the services of one Compose project in one namespace."""
+    """Stops and removes the services of one Compose project in one namespace.
 
-    def __init__(self, client: AsyncClient, project: str, namespace: str, say: Callable[[str], None]) -> None:
+    `say` gets warnings and notes. Unless `quiet` is set, it also gets a line for each removed service and claim.
+    """
+
+    def __init__(
+        self, client: AsyncClient, project: str, namespace: str, say: Callable[[str], None], *, quiet: bool = False
+    ) -> None:
         self._client = client
         self._project = project
         self._namespace = namespace
         self._say = say
+        self._progress: Callable[[str], None] = (lambda _: None) if quiet else say
 
     async def objects(self, kind: str) -> list[Document]:
         return list((await self._client.list(kind, self._namespace, labels=f"{PROJECT}={self._project}")).items)
@@ -108,7 +114,7 @@ class Remover:
         await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
         await self.prune(removed, ())
         for service in removed.values():
-            self._say(f"{service.workload['kind'].lower()}/{service.name} removed")
+            self._progress(f"{service.workload['kind'].lower()}/{service.name} removed")
         return list(removed.values())
 
     async def prune(self, services: Collection[str | None], desired: Iterable[Document]) -> None:
@@ -172,7 +178,7 @@ class Remover:
                 self._say(f"Warning: the claim {name} was kept, because {reason}. `{command}` deletes it")
             else:
                 await self.delete(VOLUMES, name, wait=True)
-                self._say(f"persistentvolumeclaim/{name} removed")
+                self._progress(f"persistentvolumeclaim/{name} removed")
                 deleted = True
         return deleted
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from steersman import _validity
+from steersman._causes import CREDENTIAL_REVOKED, has_cause
 from steersman.client import AsyncClient
 from steersman.clock import Clock
 from steersman.config import ClusterConfig
@@ -131,7 +132,8 @@ def _host(endpoint: Endpoint) -> str:
 
 
 def _failed_call(problem: ApiError, config: ClusterConfig) -> Finding:
-    if problem.reason == "Unauthorized" and (config.certificate is None or "revoked" in problem.message):
+    revoked = has_cause(problem, CREDENTIAL_REVOKED) or "revoked" in problem.message  # no cause before 0.5.0
+    if problem.reason == "Unauthorized" and (config.certificate is None or revoked):
         message = f"the credentials are not accepted: {problem.message}"
         return error(endpoints.CHECK, message, "get a new token, or a new kubeconfig from `steer user add`")
     if "Socket closed" in problem.message or problem.reason == "Unauthorized":

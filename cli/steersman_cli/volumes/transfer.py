@@ -86,7 +86,7 @@ class _Call:
         except ApiError as error:
             if error.reason == "Forbidden":
                 raise
-            if "streams of the kind" in error.message:
+            if "streams of the kind" in error.message:  # only agents that cannot transfer volumes say this
                 raise VolumeError(f"the agent of {self._node} is too old to transfer volumes: upgrade it") from None
             kind = {"AlreadyExists": DataExistsError, "Gone": NoDataError}.get(error.reason, VolumeError)
             raise kind(f"{self._node}: {error.message}") from None

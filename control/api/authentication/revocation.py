@@ -17,7 +17,8 @@ from control.api.leadership import Leadership
 from control.ca.identity import Caller
 from control.ca.users import PREFIX, UserRecords
 from control.store.interface import CompactedError, Store, TooSlowError
-from steersman.errors import ApiError
+from steersman._causes import CREDENTIAL_REVOKED
+from steersman.errors import ApiError, Cause
 
 log = logging.getLogger("control.api")
 
@@ -100,4 +101,4 @@ def refusal(caller: Caller) -> ApiError:
         message = f'the certificate of node "{caller.node}" was revoked: the node was deleted, or has joined again'
     else:
         message = f'this credential of user "{caller.user}" was revoked: ask an administrator for a new one'
-    return ApiError("Unauthorized", message)
+    return ApiError("Unauthorized", message, causes=[Cause(CREDENTIAL_REVOKED, message)])

@@ -48,6 +48,7 @@ class LoadedPythonPolicy:
         self.generation: int = metadata.get("generation", 1)
         self.functions: list[Function] = spec["functions"]
         self.off = _disabled_reason(document)
+        self.admission_failure = ""  # the last one, for forecasts
         self._process = PolicyProcess(
             self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20, trusted=trusted
         )
@@ -203,6 +204,7 @@ class PythonPolicies:
         try:
             return await policy.ask(function, object=request.subject, request=summary)
         except PolicyError as error:
+            policy.admission_failure = f"{function['name']} fails on {request.resource.qualified}: {error}"
             request.warnings.append(
                 f"policy {policy.name!r} was not heeded, because {function['name']} failed: {error}"
             )

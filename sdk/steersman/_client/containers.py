@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, Final, overload
 
 from steersman import streams
+from steersman._causes import has_cause
 from steersman._client import pods
 from steersman._client.iteration import Batched
 from steersman._client.pods import PodReference
@@ -40,7 +41,7 @@ _OLD_STARTING: Final = ("does not have a host assigned", "is not on this node", 
 
 def _is_starting(error: ApiError) -> bool:
     """Return whether the container is starting normally. Reading the pod instead would need another permission."""
-    return any(cause.reason == POD_STARTING for cause in error.causes) or error.message.endswith(_OLD_STARTING)
+    return has_cause(error, POD_STARTING) or error.message.endswith(_OLD_STARTING)
 
 
 class Containers(Reads):

@@ -19,6 +19,7 @@ from typing import Any, Generic, TypeVar
 
 from prometheus_client import Counter, Gauge, Histogram
 
+from steersman._causes import has_cause
 from steersman._reconciliation.events import Recorder
 from steersman._reconciliation.intents import (
     Apply,
@@ -193,7 +194,7 @@ class Runtime(ABC, Generic[Key]):
 
     def _refused(self, key: Key, intent: Write, error: ApiError, failed: dict[Key, Failure | None], cause: int) -> None:
         """Handle a rejected write: add its key to `failed`, and record the intent's event unless the error is transient."""
-        if any(error_cause.reason == "NamespaceTerminating" for error_cause in error.causes):
+        if has_cause(error, "NamespaceTerminating"):
             return  # the owner is being deleted too
         transient = error.reason in ("Conflict", "NotFound", "ServiceUnavailable", "Timeout")
         level = logging.DEBUG if transient else logging.INFO

@@ -263,3 +263,12 @@ def test_every_answer_has_an_audit_id(plane):
         )
         with urllib.request.urlopen(request, context=tls, timeout=PATIENCE_S) as answer:
             assert (answer.headers["Audit-Id"] == given) if given else answer.headers["Audit-Id"]
+
+
+def test_a_policy_that_fails_is_not_applied_even_if_the_test_write_is_refused(plane: Plane, tmp_path: Path) -> None:
+    # The copy of the Service "kubernetes" is refused for its address, and an error carries no warnings.
+    source = 'from steersman.policies import mutate\n@mutate("services")\ndef divide(service):\n    1 / 0\n'
+    (tmp_path / "broken.py").write_text(source)
+    result = plane.steer("admin", "policy", "apply", str(tmp_path / "broken.py"), "--dry-run")
+    assert result.returncode == 1
+    assert "divide fails on services: ZeroDivisionError" in result.stderr

@@ -12,11 +12,14 @@ from dataclasses import replace
 import grpc.aio
 import pytest
 
+from control.api.authentication import revocation
 from control.ca import files
+from control.ca.identity import Caller
 from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport
+from steersman.v1.cluster_pb2 import RevokeUserRequest
 from steersman_cli.doctor import cluster, endpoints, proxies
 from tests.integration.served import InProcessCluster
 from tests.support.patience import PATIENCE_S
@@ -108,6 +111,18 @@ async def test_credentials_of_another_cluster(config, tmp_path):
     (finding,) = await check(user(config, tmp_path, tmp_path / "ca"))
     assert finding.status == "error"
     assert "rejects the client certificate" in finding.message
+
+
+@pytest.mark.parametrize("change", [{"message": "reworded"}, {"causes": ()}], ids=["cause", "older-member"])
+async def test_a_revoked_certificate_is_not_blamed_on_its_ca(config, tmp_path, monkeypatch, change):
+    refusal = revocation.refusal(Caller("eve"))
+    vars(refusal).update(change)
+    monkeypatch.setattr(revocation, "refusal", lambda _: refusal)
+    files.create_user(tmp_path, config.ca.parent, "eve", [], CLOCK)
+    async with AsyncClient(GrpcTransport(config)) as client:
+        await client.transport.unary("Cluster", "RevokeUser", RevokeUserRequest(name="eve"))
+    (finding,) = await check(replace(config, certificate=tmp_path / "eve.crt", key=tmp_path / "eve.key"))
+    assert "steer user add" in finding.fix
 
 
 async def test_unusable_files_are_named(config, tmp_path):

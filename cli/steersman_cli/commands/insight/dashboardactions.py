@@ -91,7 +91,7 @@ class Compose(_Action, frozen=True, tag="compose"):
 
     async def perform(self, client: AsyncClient) -> list[str]:
         messages: list[str] = []
-        remover = Remover(client, self.project, self.namespace, messages.append)
+        remover = Remover(client, self.project, self.namespace, messages.append, quiet=True)
         if not (services := await remover.services()):
             raise click.ClickException(f"project {self.project} has no services in namespace {self.namespace}")
         try:
@@ -112,7 +112,7 @@ class Compose(_Action, frozen=True, tag="compose"):
                     messages.append(
                         f"service {name} has exited: run it again with `{shell_command('steer compose start {}', name)}`"
                     )
-        return [message for message in messages if not message.endswith(" removed")]
+        return messages
 
 
 class _ObjectAction(_Action, frozen=True, kw_only=True):

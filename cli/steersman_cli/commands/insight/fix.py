@@ -104,10 +104,8 @@ async def _forecast(client: AsyncClient, patch: Patch) -> list[str]:
     async with simulate(client) as copy:
         await apply_fix(copy.client, patch)
         forecast = await copy.foretell()
-    rows = [row for row in forecast_rows(forecast, patch.object.namespace) if row[:2] != ["changed", _label(patch)]]
-    for row in rows:
-        if row[1] == _label(patch):
-            row[2] = row[2].removesuffix("will not be replaced").rstrip("; ")
+    all_rows = forecast_rows(forecast, patch.object.namespace, recreated=_label(patch))
+    rows = [row for row in all_rows if row[:2] != ["changed", _label(patch)]]
     hidden = [f"{forecast.hidden} more objects would change, which you may not read."] if forecast.hidden else []
     effects = [*aligned(rows), *hidden] or ["No pods are started or stopped."]
     return [*effects, *(f"Assumed: {assumption}." for assumption in forecast.assumptions)]

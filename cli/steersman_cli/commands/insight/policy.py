@@ -84,6 +84,9 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
             refused = await count_rejections(copy, document)
             forecast = await copy.foretell()
             stored = await copy.client.get(KIND, name, "")
+        for failure in forecast.failed_policies:
+            if failure.name == name:
+                raise click.ClickException(f"the policy was not applied because {failure.reason}")
         for condition in (stored.get("status") or {}).get("conditions", ()):
             if condition["type"] == "Working" and condition["status"] == "False":
                 raise click.ClickException(f"{file} was not applied: {condition['message']}")
@@ -130,8 +133,9 @@ async def count_rejections(copy: Simulation, document: Document) -> Counter[str]
                 elif "policy '" in error.message:  # members before 0.5.0 give no cause
                     refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
                 continue
-            failed = next((text for text in warnings if "was not heeded" in text), "")
-            if failed:
+            # Members before 0.5.0 report a failure only in this warning, and not in the forecast.
+            skipped = f"policy {document['metadata']['name']!r} was not heeded"
+            if failed := next((text for text in warnings if skipped in text), ""):
                 raise click.ClickException(f"the policy was not applied because it fails on {resource}: {failed}")
     return refused
 

@@ -164,8 +164,11 @@ def lines_of(forecast: pb.Forecast, namespace: str) -> Iterator[str]:
     )
 
 
-def forecast_rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
-    """Each effect as three cells: what happens, to which objects, and the details."""
+def forecast_rows(forecast: pb.Forecast, namespace: str, recreated: str = "") -> Iterator[list[str]]:
+    """Each effect as three cells: what happens, to which objects, and the details.
+
+    `recreated` names an object that the caller creates again if it removes it.
+    """
 
     def name(thing: Thing) -> str:
         elsewhere = f" in {thing.namespace}" if thing.namespace and thing.namespace != namespace else ""
@@ -178,7 +181,8 @@ def forecast_rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
     for effect, things in (("created", forecast.made), ("removed", forecast.removed)):
         for thing in things:
             if not thing.workload:
-                lost = "will not be replaced" if effect == "removed" and thing.kind == "Pod" else ""
+                is_lost = effect == "removed" and thing.kind == "Pod" and name(thing) != recreated
+                lost = "will not be replaced" if is_lost else ""
                 yield [effect, name(thing), "; ".join(filter(None, (_nodes_text("on", [thing]), thing.reason, lost)))]
         for pods in _by_workload(things):
             yield [effect, _pods(pods, namespace), _with_reasons(_nodes_text("on", pods), pods)]

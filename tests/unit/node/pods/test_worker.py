@@ -49,6 +49,7 @@ async def test_pod_without_probes_is_ready_as_soon_as_it_runs(node: Any, pod: An
     assert main(status)["imageID"].startswith("docker.io/library/busybox@sha256:")
     assert status["podIP"] == node.network.attached["uid-web"]
     assert [event["reason"] for event in node.events] == ["Pulling", "Pulled", "Created", "Started"]
+    assert node.events[1]["metadata"]["annotations"] == {"steersman.io/pulled-image": "busybox"}
 
 
 async def test_of_many_pods_the_first_run_before_the_last_have_sandboxes(node: Any, pod: Any, monkeypatch) -> None:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import click
 
+from steersman._causes import COMMAND_NOT_STARTED, has_cause
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import Duplex
@@ -102,7 +103,7 @@ def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], *
         try:
             return await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
         except ApiError as error:
-            if not error.message.startswith("error executing command"):
+            if not has_cause(error, COMMAND_NOT_STARTED):
                 raise
             click.echo(printable(error.message), err=True)
             return 127 if re.search("not found|no such file", error.message) else 126  # as shells and Docker do

@@ -9,7 +9,7 @@ from tests.unit.control.sessions.plane import running_plane
 @pytest.mark.parametrize(("existing", "warns"), [(2, False), (3, True)])
 async def test_untested_objects_are_reported(monkeypatch, capsys, existing, warns):
     monkeypatch.setattr(policy, "MAX_OBJECTS_TESTED", 2)
-    document = {"spec": {"functions": [{"role": "validate", "resources": ["secrets"]}]}}
+    document = {"metadata": {"name": "p"}, "spec": {"functions": [{"role": "validate", "resources": ["secrets"]}]}}
     async with running_plane() as plane:
         for number in range(existing):
             await plane.create("Secret", f"secret-{number}")
