@@ -119,7 +119,7 @@ async def test_a_revoked_certificate_is_not_blamed_on_its_ca(config, tmp_path, m
     vars(refusal).update(change)
     monkeypatch.setattr(revocation, "refusal", lambda _: refusal)
     files.create_user(tmp_path, config.ca.parent, "eve", [], CLOCK)
-    async with AsyncClient(GrpcTransport(config)) as client:
+    async with AsyncClient(GrpcTransport.from_config(config)) as client:
         await client.transport.unary("Cluster", "RevokeUser", RevokeUserRequest(name="eve"))
     (finding,) = await check(replace(config, certificate=tmp_path / "eve.crt", key=tmp_path / "eve.key"))
     assert "steer user add" in finding.fix
