@@ -343,15 +343,6 @@ RuntimeEvent: TypeAlias = Exited | ConnectionChanged
 
 
 @dataclass(frozen=True, slots=True)
-class Stats:
-    """One reading of a container's cgroup."""
-
-    cpu_seconds: float  # since its start
-    memory_bytes: int  # usage
-    memory_working_set_bytes: int  # usage less inactive file pages: what Kubernetes reports and evicts by
-
-
-@dataclass(frozen=True, slots=True)
 class Layer:
     """The disk usage of a container's writable layer."""
 
@@ -560,8 +551,6 @@ class Runtime(Protocol):
     def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:
         """Read a container's log, rotated files included; works for exited and removed containers too."""
         ...
-
-    async def stats(self, container_id: str) -> Stats: ...
 
     async def layer(self, container_id: str) -> Layer:
         """Measure a container's writable layer. This is slow, because the runtime walks its files. Raises NotFound."""

@@ -55,7 +55,6 @@ from node.runtime.interface import (
     RuntimeEvent,
     Sandbox,
     SandboxSpec,
-    Stats,
 )
 from node.runtime.oci import spec as oci
 from node.runtime.oci.cgroups import Cgroups, container_path
@@ -244,13 +243,6 @@ class ContainerdRuntime:
         path = container_path(self._cgroup_parent, container.key.pod_uid, container_id)
         subject = f'container "{container.key.container}"'
         await self._sandboxes.change_cgroup(path, resources, subject, swap=self._creator.limits.swap)
-
-    async def stats(self, container_id: str) -> Stats:
-        key = self._containers.get(container_id).key
-        stats = self._cgroups.stats(container_path(self._cgroup_parent, key.pod_uid, container_id))
-        if stats is None:
-            raise NotFound(f"container {key.container} has no cgroup: it has exited")
-        return stats
 
     async def layer(self, container_id: str) -> Layer:
         self._containers.get(container_id)

@@ -45,7 +45,6 @@ from node.runtime.interface import (
     RuntimeFailure,
     Sandbox,
     SandboxSpec,
-    Stats,
     Stream,
 )
 from node.runtime.stdio.logs import timestamp
@@ -295,11 +294,6 @@ class FakeRuntime:
             async with self._grown:
                 if position == len(self._lines[log_path]) and self._writing(log_path):
                     await self._grown.wait()
-
-    async def stats(self, container_id: str) -> Stats:
-        if not self._container(container_id).running:
-            raise NotFound(f"container {container_id} has exited")
-        return Stats(cpu_seconds=0.0, memory_bytes=1 << 20, memory_working_set_bytes=1 << 20)
 
     async def layer(self, container_id: str) -> Layer:
         self._container(container_id)

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from node.runtime.interface import Resources, Stats
+from node.runtime.interface import Resources
 from steersman.clock import Clock
 
 ROOT = Path("/sys/fs/cgroup")
@@ -183,14 +183,14 @@ class Cgroups:
             OSError: the cgroup is gone, or its usage exceeds the new memory limit, which would cause an OOM kill on
                 version 2.
         """
-        used = self.stats(path)
+        used = self.working_set(path)
         if used is None:
             raise FileNotFoundError(errno.ENOENT, "the container's cgroup does not exist")
         limit = resources.memory_limit
         if limit and not self.memory:
             raise OSError(errno.ENOTSUP, NO_MEMORY_CONTROLLER)
-        if limit and used.memory_working_set_bytes > limit:
-            raise OSError(errno.EBUSY, f"memory limit ({limit}) below current usage ({used.memory_working_set_bytes})")
+        if limit and used > limit:
+            raise OSError(errno.EBUSY, f"memory limit ({limit}) below current usage ({used})")
         self._set_limits(path, resources, swap=swap)
 
     def _set_limits(self, path: str, resources: Resources, *, swap: bool = False) -> None:
@@ -218,20 +218,15 @@ class Cgroups:
         except OSError:
             return ""
 
-    def stats(self, path: str) -> Stats | None:
-        """Return a cgroup's usage, or None if it is gone."""
+    def working_set(self, path: str) -> int | None:
+        """Return a cgroup's memory usage without inactive file pages, in bytes, or None if the cgroup is gone."""
+        if not self.memory:
+            return 0 if self._file("cpu", path, "cpu.stat") else None
         if self.version == 2:
-            cpu_s = _keyed(self._file("", path, "cpu.stat"), "usage_usec") / 1e6
             usage, inactive = self._file("", path, "memory.current"), "inactive_file"
         else:
-            cpu_s = int(self._file("cpuacct", path, "cpuacct.usage") or 0) / 1e9
             usage, inactive = self._file("memory", path, "memory.usage_in_bytes"), "total_inactive_file"
-        if not self.memory:
-            return Stats(cpu_s, 0, 0) if self._file("cpu", path, "cpu.stat") else None
-        if not usage:
-            return None
-        memory = int(usage)
-        return Stats(cpu_s, memory, max(0, memory - _keyed(self._file("memory", path, "memory.stat"), inactive)))
+        return max(0, int(usage) - _keyed(self._file("memory", path, "memory.stat"), inactive)) if usage else None
 
     def oom_kills(self, path: str) -> int:
         """How many processes the kernel killed because the cgroup reached its memory limit."""

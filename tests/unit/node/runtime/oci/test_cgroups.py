@@ -3,7 +3,7 @@ import subprocess
 
 import pytest
 
-from node.runtime.interface import Resources, Stats
+from node.runtime.interface import Resources
 from node.runtime.oci import cgroups
 
 
@@ -37,9 +37,9 @@ def test_both_versions_report_the_same(version, request):
     trees = request.getfixturevalue(version)
     path = cgroups.container_path("/parent/", "uid", "c1")
     assert path == "/parent/poduid/c1"
-    assert trees.stats(path) == Stats(1.5, 5000, 3000)
+    assert trees.working_set(path) == 3000
     assert trees.oom_kills(path) == 2
-    assert trees.stats("/parent/poduid/gone") is None
+    assert trees.working_set("/parent/poduid/gone") is None
     assert trees.oom_kills("/parent/poduid/gone") == 0
 
 
@@ -101,8 +101,8 @@ def test_without_the_memory_controller_only_memory_limits_fail(tmp_path):
     trees.create("/p/podu", Resources(cpu_limit=500))
     (tmp_path / "p/podu/cpu.stat").write_text("usage_usec 1500000\n")
     trees.change("/p/podu", Resources(cpu_limit=900))
-    assert trees.stats("/p/podu") == Stats(1.5, 0, 0)
-    assert trees.stats("/p/gone") is None
+    assert trees.working_set("/p/podu") == 0
+    assert trees.working_set("/p/gone") is None
     assert cgroups.oci_resources(Resources(), 2, memory=trees.memory).keys() == {"cpu"}
     for attempt in (trees.create, trees.change):
         with pytest.raises(OSError, match="cgroup_enable=memory"):
