@@ -17,16 +17,15 @@ only new connections. An unreadable file is ignored.
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import functools
 import itertools
 import json
-import os
 import socket
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from node.host import mounts
 from steersman._files import write_atomically
 
 # A running member's kernel answers within a millisecond. The second, longer timeout allows for a busy machine.
@@ -35,7 +34,6 @@ CONNECT_TIMEOUTS_S = (0.05, 1.0)
 UNANSWERED = 2
 RESET = 7  # the state TCP_CLOSE, which an event loop notices only when it reads or writes
 CHECK_S = 0.25  # interval between checks for dead connections
-CLONE_NEWNET = 0x40000000
 
 
 class Relay(asyncio.Protocol):
@@ -169,12 +167,7 @@ async def close_dead() -> None:
 
 def enter_network(namespace: str) -> None:
     """Move this thread into a named network namespace. Raises OSError."""
-    descriptor = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
-    try:
-        if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET) != 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), namespace)
-    finally:
-        os.close(descriptor)
+    mounts.enter(f"/run/netns/{namespace}")
 
 
 Address = tuple[str, int]

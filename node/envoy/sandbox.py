@@ -29,7 +29,6 @@ CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN = 10, 21
 CAPABILITIES: Final = (CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN)
 CAPABILITY_VERSION: Final = 0x20080522
 PR_SET_KEEPCAPS, PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE = 8, 24, 47, 2
-MS_SLAVE: Final = 1 << 19
 NEW_NAMESPACES: Final = 0x7E020000  # all CLONE_NEW… flags of clone(2)
 # Libraries, CA certificates, and what Envoy's allocator reads.
 HOST_PATHS: Final = (
@@ -98,7 +97,7 @@ def _enter_root(folder: Path, pod_namespaces: Path | None) -> None:
     root, working_directory = folder / "root", Path.cwd()
     root.mkdir(exist_ok=True)
     mounts.unshare(mounts.CLONE_NEWNS)
-    mounts.mount("none", "/", flags=mounts.MS_REC | MS_SLAVE)
+    mounts.mount("none", "/", flags=mounts.MS_REC | mounts.MS_SLAVE)
     mounts.mount("envoy", root, "tmpfs", mounts.MS_NOSUID, "mode=755")
     (root / working_directory.relative_to("/")).mkdir(parents=True, exist_ok=True)
     for source in filter(Path.exists, filter(None, (*map(Path, HOST_PATHS), pod_namespaces, folder))):

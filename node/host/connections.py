@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-import threading
 from collections.abc import Sequence
 
-from net.kernel.netns import enter
+from node.host.isolation import in_thread
+from node.host.mounts import enter
 from steersman_common.ipfamilies import host_port
 
 CONNECT_S = 10.0  # the connection timeout; a pod's loopback responds at once or not at all
@@ -35,7 +35,7 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
         kind = "IPv6" if family == socket.AF_INET6 else "IPv4"
         sock: socket.socket | None = None
         try:
-            sock = await _socket_in(netns, family)
+            sock = await in_thread(_socket_in, netns, family) if netns else socket.socket(family)
             sock.setblocking(False)
             async with asyncio.timeout(CONNECT_S):
                 await asyncio.get_running_loop().sock_connect(sock, (address, port))
@@ -56,34 +56,7 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
     raise DialError(" ".join(refusals))
 
 
-async def _socket_in(netns: str, family: int) -> socket.socket:
-    if not netns:
-        return socket.socket(family, socket.SOCK_STREAM)
-    loop = asyncio.get_running_loop()
-    future: asyncio.Future[socket.socket] = loop.create_future()
-
-    def work() -> None:
-        try:
-            handle = os.open(netns, os.O_RDONLY | os.O_CLOEXEC)
-            try:
-                enter(handle)
-            finally:
-                os.close(handle)
-            result: socket.socket | OSError = socket.socket(family, socket.SOCK_STREAM)
-        except OSError as error:
-            result = error
-        loop.call_soon_threadsafe(_set_outcome, future, result)
-
-    # Use a dedicated thread, because a pooled thread would stay in the pod's namespace.
-    threading.Thread(target=work, name="dial").start()
-    return await future
-
-
-def _set_outcome(future: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
-    if future.done():
-        if isinstance(result, socket.socket):
-            result.close()
-    elif isinstance(result, OSError):
-        future.set_exception(result)
-    else:
-        future.set_result(result)
+def _socket_in(netns: str, family: int) -> socket.socket:
+    """Create a socket in a network namespace. The calling thread stays there, so it must not belong to a pool."""
+    enter(netns)
+    return socket.socket(family)
