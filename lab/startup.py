@@ -41,6 +41,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
+from steersman_common.cancellation import cancel_all
 
 Settings = Mapping[str, Any]  # the fields of a Topology that the user has given
 
@@ -244,9 +245,7 @@ async def _unless_exited(work: Coroutine[Any, Any, None], watch: readiness.ExitW
         for task in done:
             task.result()
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*tasks)
 
 
 async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progress, *, resumed: bool) -> None:

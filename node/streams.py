@@ -40,6 +40,7 @@ from steersman._streamframes import FRAME_BYTES, POD_STARTING, FrameQueue, let_f
 from steersman.clock import Clock, parse_time
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger(__name__)
 
@@ -203,10 +204,7 @@ class StreamServer:
 
     async def close(self) -> None:
         """End every stream."""
-        tasks = list(self._tasks.values())
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*self._tasks.values())
 
     async def _serve(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None:
         call = node_pb2_grpc.NodeGatewayStub(channel).Stream()
@@ -242,8 +240,7 @@ class StreamServer:
         finally:
             call.cancel()
             if peer is not None:
-                peer.reader.cancel()
-                await asyncio.gather(peer.reader, return_exceptions=True)
+                await cancel_all(peer.reader)
 
     def _find(self, namespace: str, name: str, container: str) -> tuple[Pod, str, ContainerLocal | None]:
         entry = self._lookup(namespace, name)
@@ -354,7 +351,7 @@ class StreamServer:
                 return
             reading.result()
         finally:
-            await _cancel(reading, gone)
+            await cancel_all(reading, gone)
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
     def _since(self, request: streams_pb2.LogsRequest) -> dt.datetime | None:
@@ -407,19 +404,13 @@ class StreamServer:
                     filled.set()
             await reader
         finally:
-            await _cancel(reader)
+            await cancel_all(reader)
 
 
 async def _send_whole(body: bytes, peer: _Peer) -> None:
     for offset in range(0, len(body), FRAME_BYTES):
         await peer.send(Frame(stdout=body[offset : offset + FRAME_BYTES]))
     await peer.send(Frame(exit=streams_pb2.ExitStatus()))
-
-
-async def _cancel(*tasks: asyncio.Task[Any]) -> None:
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
 
 
 async def _relay(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool = True, stderr: bool = True) -> bool:
@@ -437,7 +428,7 @@ async def _relay(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool
         draining.result()
         return True
     finally:
-        await _cancel(feeding, draining, gone)
+        await cancel_all(feeding, draining, gone)
 
 
 async def _feed(streams: Attachment | _Connection, peer: _Peer) -> None:

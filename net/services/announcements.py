@@ -17,7 +17,7 @@ from contextlib import suppress
 
 from net.plan import Uplink
 from net.services.neighbours import Segment
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_all, cancel_and_wait
 
 log = logging.getLogger(__name__)
 
@@ -116,9 +116,7 @@ class Announcements:
 
     async def close(self) -> None:
         """Stop announcing; the addresses stay."""
-        for task in self._tasks.values():
-            task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await cancel_all(*self._tasks.values())
         self._tasks.clear()
         self.uplinks = {}
         self._close_segments(list(self._segments))

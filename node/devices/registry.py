@@ -25,6 +25,7 @@ from node.devices.plugin import DevicePlugin, ListedDevice
 from node.plugins.sockets import PluginError
 from steersman._files import write_atomically
 from steersman.clock import Clock
+from steersman_common.cancellation import cancel_all
 from steersman_common.names import qualified_name
 
 log = logging.getLogger(__name__)
@@ -133,10 +134,7 @@ class DeviceRegistry:
     async def close(self) -> None:
         """Disconnect from all plug-ins, without reporting their devices as lost."""
         self.on_change = lambda _resource: None
-        watches = list(self._watches.values())
-        for watch in watches:
-            watch.cancel()
-        await asyncio.gather(*watches, return_exceptions=True)
+        await cancel_all(*self._watches.values())
 
     async def _watch(self, connection: Connection) -> None:
         name = connection.plugin.resource

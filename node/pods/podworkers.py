@@ -7,7 +7,6 @@ running.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -23,6 +22,7 @@ from node.pods.host import PodHost
 from node.pods.state import PodLocal
 from node.pods.status import has_finished
 from node.pods.worker import PodWorker
+from node.runtime.background import BackgroundTasks
 from node.runtime.interface import ContainerKey
 from node.state.assignments import Action, Difference, Kill, ReportGone, Start, Update, plan
 from node.state.persistentvolumes import PersistentVolume
@@ -41,7 +41,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         self._workers: dict[str, PodWorker] = {}
         self._gone: dict[str, Observation] = {}  # terminating pods that have no worker or resources on this node
         self._waiting: set[str] = set()  # UIDs of pods that wait for an older pod with the same name
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = BackgroundTasks()
 
     def __getitem__(self, uid: str) -> PodWorker:
         return self._workers[uid]
@@ -68,9 +68,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         """Cancel the workers, and leave their pods running."""
         for worker in self._workers.values():
             worker.abandon()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.cancel()
 
     # --- acting on assignments ---
 
@@ -185,9 +183,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         self._workers[worker.pod.uid] = worker
         if worker.pod.deleting:
             worker.update(worker.desired, worker.document)
-        task = asyncio.create_task(self._run(worker), name=f"pod {worker.pod.key}")
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks.spawn(self._run(worker), name=f"pod {worker.pod.key}")
 
     async def _run(self, worker: PodWorker) -> None:
         """Run a pod's worker until the pod is torn down. A worker that fails is replaced."""
@@ -242,9 +238,7 @@ class PodWorkers(Mapping[str, PodWorker]):
             await self._host.sleep(FIRST_PAUSE_S)
             work()
 
-        task = asyncio.create_task(wait())
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        self._tasks.spawn(wait(), name="pod retry")
 
     # --- queries ---
 

@@ -1,10 +1,12 @@
-"""Work that continues after its caller has returned, and ends with the runtime."""
+"""Work that continues after its caller has returned, and ends with its owner."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine
 from typing import Any, TypeVar
+
+from steersman_common.cancellation import cancel_all
 
 T = TypeVar("T")
 
@@ -22,6 +24,4 @@ class BackgroundTasks:
         return task
 
     async def cancel(self) -> None:
-        for task in list(self._tasks):
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_all(*self._tasks)

@@ -46,6 +46,7 @@ from node.runtime.interface import (
     RuntimeFailure,
 )
 from steersman.clock import Clock, Entropy
+from steersman_common.cancellation import cancel_all
 from steersman_common.containeroptions import Healthcheck, health_command
 from steersman_common.images import namespaces
 from steersman_common.images.client import Pauses
@@ -291,10 +292,7 @@ class Images:
 
     async def close(self) -> None:
         """Cancel the pulls in progress."""
-        tasks = list(self._callers)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*self._callers)
         if self._cluster is not None:
             self._cluster.close()
 

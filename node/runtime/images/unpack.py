@@ -40,6 +40,7 @@ from node.runtime.images import capabilities, rebase
 from node.runtime.images.access import Reuse
 from node.runtime.images.sources import Chunks, Source
 from steersman.clock import Clock, Entropy, rfc3339
+from steersman_common.cancellation import cancel_all
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.manifests import Manifest
 
@@ -204,9 +205,7 @@ class _Pull:
                 if await self._must_unpack(layer.chain_id):
                     await self._unpack(layer, unpacked, volumes)
         finally:
-            for fetch in fetches:
-                fetch.cancel()
-            await asyncio.gather(*fetches, return_exceptions=True)
+            await cancel_all(*fetches)
             await asyncio.shield(self._temporary_snapshots.aclose())
 
     async def _fetch_layer(self, layer: _Layer) -> Path | None:
