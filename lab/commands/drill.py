@@ -85,10 +85,9 @@ def drill(
       steer drill kill-node --ssh 'ssh admin@{address}'
     """
     from lab import cluster  # noqa: PLC0415 - keeps help quick
-    from lab.drill import fullnode, lostdisk, poweroff, restorebackup  # noqa: PLC0415
     from lab.drill.hosts import Hosts, LabHosts  # noqa: PLC0415
     from lab.drill.machines import Machines  # noqa: PLC0415
-    from lab.drill.run import run  # noqa: PLC0415
+    from lab.drill.run import LAB_DRILLS, run, run_on_lab  # noqa: PLC0415
     from steersman import Client, config  # noqa: PLC0415
 
     if not MIN_DURATION_S <= seconds <= MAX_DURATION_S:
@@ -100,7 +99,7 @@ def drill(
         name = config.load(session.config, session.cluster).name if ssh else session.cluster or name
     connect = partial(Client.connect, name, path=session.config)
     hosts: Hosts
-    if ssh and fault in (lostdisk.NAME, poweroff.NAME, fullnode.NAME, restorebackup.NAME):
+    if ssh and fault in LAB_DRILLS:
         raise LabError(f"{fault} runs only on labs: remove --ssh")
     if ssh:
         with connect() as client:
@@ -117,14 +116,8 @@ def drill(
         cluster.check_root()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _interrupt_once)
-    if fault == lostdisk.NAME:
-        verdict = lostdisk.run(cluster.load_running(name), session.config, image, timed())
-    elif fault == poweroff.NAME:
-        verdict = poweroff.run(cluster.load_running(name), session.config, image, timed())
-    elif fault == restorebackup.NAME:
-        verdict = restorebackup.run(cluster.load_running(name), session.config, image, timed())
-    elif fault == fullnode.NAME:
-        verdict = fullnode.run(cluster.load_running(name), session.config, image, timed())
+    if fault in LAB_DRILLS:
+        verdict = run_on_lab(fault, cluster.load_running(name), connect, image, timed())
     else:
         verdict = run(fault, hosts, connect, seconds, image, timed())
     if output in DATA_FORMATS:

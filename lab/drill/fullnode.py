@@ -6,20 +6,18 @@ Afterwards another pod fills the node's disk (`filldisk`).
 
 from __future__ import annotations
 
-from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from lab import faults, hosts
 from lab.drill import filldisk
+from lab.drill.applications import pod
 from lab.drill.lostdisk import CLOCK, eventually
 from lab.drill.verdict import Promise, Verdict
 from lab.topology import LabError, Topology
 from node.metrics.host import Host
 from node.runtime.oci.cgroups import memory_limit_file
-from steersman import ApiError, Client
+from steersman import Client
 from steersman._document import Document
-from steersman.clock import SystemEntropy
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
@@ -32,23 +30,12 @@ HOG: Final = f"dd if=/dev/zero of=/data/$RANDOM bs=1M count={2 * MEMORY_HEADROOM
 
 
 def _pod(name: str, node: str, image: str, script: str, requests: dict[str, str], medium: str = "Memory") -> Document:
-    container = {
-        "name": "c",
-        "image": image,
-        "command": ["sh", "-c", script],
-        "resources": {"requests": requests},
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}],
-    }
-    spec = {
-        "nodeName": node,
-        "terminationGracePeriodSeconds": 1,
-        "containers": [container],
-        "volumes": [{"name": "data", "emptyDir": {"medium": medium}}],
-    }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+    mounts, volumes = [{"name": "data", "mountPath": "/data"}], [{"name": "data", "emptyDir": {"medium": medium}}]
+    container = {"image": image, "resources": {"requests": requests}, "volumeMounts": mounts}
+    return pod(name, script, container=container, nodeName=node, volumes=volumes)
 
 
-def _drill(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
+def run(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
     nodes = [host for host in topology.hosts if host.role == "node" and hosts.state(topology, host) == "running"]
     if not nodes:
         raise LabError("the drill needs a running node: see `steer lab status`")
@@ -118,17 +105,3 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
         hog = _pod("disk-hog", node.name, image, filldisk.HOG, {}, medium="")
         promises += filldisk.run(topology, client, namespace, node, image, hog, progress)
     return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
-
-
-def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab. `image` is the busybox image for its pods. Raises ApiError, LabError."""
-    namespace = f"drill-{SystemEntropy().token(6)}"
-    with Client.connect(topology.name, path=config) as client:
-        client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-        try:
-            return _drill(topology, client, namespace, image, progress)
-        except KeyboardInterrupt:
-            return Verdict(NAME, topology.name, "", 0.0, True, ())
-        finally:
-            with suppress(ApiError):
-                client.delete("namespaces", namespace)

@@ -10,7 +10,6 @@ import shutil
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from pathlib import Path
 from typing import Final
 
 from lab import faults
@@ -22,7 +21,7 @@ from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
 from steersman._document import Document
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock, SystemEntropy
+from steersman.clock import SystemClock
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
@@ -166,15 +165,5 @@ class _LostDisk:
         return Verdict(NAME, self._topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
 
 
-def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab. `image` is the busybox image for its pods. Raises ApiError, LabError."""
-    namespace = f"drill-{SystemEntropy().token(6)}"
-    with Client.connect(topology.name, path=config) as client:
-        client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-        try:
-            return _LostDisk(topology, client, namespace).run(image, progress)
-        except KeyboardInterrupt:
-            return Verdict(NAME, topology.name, "", 0.0, True, ())
-        finally:
-            with suppress(ApiError):
-                client.delete("namespaces", namespace)
+def run(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
+    return _LostDisk(topology, client, namespace).run(image, progress)

@@ -7,9 +7,7 @@ for the same key that was issued 400 days ago.
 from __future__ import annotations
 
 import datetime as dt
-from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
 from typing import Final
 
 from control.ca import certificates, files
@@ -18,8 +16,8 @@ from lab.drill.lostdisk import POD, ROWS, database, eventually
 from lab.drill.verdict import Promise, Verdict
 from lab.topology import Host, LabError, Topology
 from node.controlplane import credentials
-from steersman import ApiError, Client
-from steersman.clock import SystemClock, SystemEntropy
+from steersman import Client
+from steersman.clock import SystemClock
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
@@ -63,7 +61,7 @@ def _renewed_nodes(topology: Topology, keys: dict[Host, bytes]) -> int:
     )
 
 
-def _drill(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
+def run(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
     def log() -> list[bytes]:
         return b"".join(client.logs(pb.LogsRequest(namespace=namespace, pod=POD))).split()
 
@@ -93,17 +91,3 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
         Promise("pods start with their data", rows == ROWS, f"{rows} of {ROWS} rows", {"rows": rows}),
     )
     return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
-
-
-def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab. `image` is the busybox image for its pods. Raises ApiError, LabError."""
-    namespace = f"drill-{SystemEntropy().token(6)}"
-    with Client.connect(topology.name, path=config) as client:
-        client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-        try:
-            return _drill(topology, client, namespace, image, progress)
-        except KeyboardInterrupt:
-            return Verdict(NAME, topology.name, "", 0.0, True, ())
-        finally:
-            with suppress(ApiError):
-                client.delete("namespaces", namespace)

@@ -7,7 +7,6 @@ random and are written from outside the pod, so only a restore can bring them ba
 from __future__ import annotations
 
 import tempfile
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,7 +14,7 @@ from lab import cluster
 from lab.drill.lostdisk import POD, ROWS, database, eventually
 from lab.drill.verdict import Promise, Verdict
 from lab.topology import LabError, Topology
-from steersman import ApiError, Client, streams
+from steersman import Client, streams
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman_cli.backup import catalog
@@ -109,20 +108,12 @@ def _drill(
     return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
 
 
-def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab. Its application uses `image`, a busybox. Raises ApiError, LabError."""
-    namespace = f"drill-{SystemEntropy().token(6)}"
-    with Client.connect(topology.name, path=config) as client, tempfile.TemporaryDirectory() as directory:
+def run(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
+    with tempfile.TemporaryDirectory() as directory:
         password_file = Path(directory, "password")
         password_file.write_text(SystemEntropy().token(32))
         try:
             restic = Restic(str(Path(directory, "repository")), password_file, ("--no-cache",))
-            client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
             return _drill(topology, client, restic, namespace, image, progress)
         except BackupError as error:
             raise LabError(str(error)) from None
-        except KeyboardInterrupt:
-            return Verdict(NAME, topology.name, "", 0.0, True, ())
-        finally:
-            with suppress(ApiError):
-                client.delete("namespaces", namespace)

@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
-from lab.drill import requests, verdict
+from lab.drill import fullnode, lostdisk, poweroff, requests, restorebackup, verdict
 from lab.drill.applications import deployment, pod, service, stateful_set
 from lab.drill.drills import DRILLS, Scene
 from lab.drill.hosts import Hosts
 from lab.drill.verdict import Verdict
 from lab.drill.watchers import InstanceCounter, Writer
 from lab.patience import patience
-from lab.topology import LabError
+from lab.topology import LabError, Topology
 from steersman import ApiError, Client
 from steersman._document import Document
 from steersman.clock import SystemClock, SystemEntropy
@@ -30,6 +30,7 @@ SINGLETON_SLEEP_S: Final = 31_536_000  # about a year, which gives the singleton
 WEB: Final = "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"
 
 CLOCK = SystemClock()
+LAB_DRILLS: Final = {drill.NAME: drill.run for drill in (fullnode, lostdisk, poweroff, restorebackup)}
 
 
 class _Applications:
@@ -76,12 +77,12 @@ class _Applications:
 
 
 @contextmanager
-def _applications(client: Client, image: str, singleton_marker: str) -> Iterator[_Applications]:
-    """Run the test workloads in a temporary namespace."""
+def _own_namespace(client: Client) -> Iterator[str]:
+    """Create a namespace for the drill's workloads, and delete it afterwards."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     try:
-        yield _Applications(client, namespace, image, singleton_marker)
+        yield namespace
     finally:
         with suppress(ApiError):  # if the cluster is still down, do not hide the drill's own exception
             client.delete("namespaces", namespace)
@@ -148,7 +149,8 @@ class _Run:
 
     def run(self, write_client: Client, image: str, progress: Progress) -> Verdict:
         singleton_marker = str(SINGLETON_SLEEP_S + int(CLOCK.now().timestamp()) % 1_000_000)
-        with _applications(self._client, image, singleton_marker) as applications:
+        with _own_namespace(self._client) as namespace:
+            applications = _Applications(self._client, namespace, image, singleton_marker)
             _wait_until_healthy(self._hosts, self._client, applications)
             progress("the test workloads are ready: a Service with clients on every node, and a StatefulSet")
             victim = applications.singleton_node()
@@ -243,3 +245,12 @@ def run(
         if problem:
             raise LabError(f"the cluster {hosts.name!r} must be healthy before a drill: {problem}")
         return _Run(name, hosts, client, seconds).run(write_client, image, progress)
+
+
+def run_on_lab(name: str, topology: Topology, connect: Callable[[], Client], image: str, progress: Progress) -> Verdict:
+    """Run one of `LAB_DRILLS`. `image` is the busybox image for its pods. Raises ApiError, LabError."""
+    with connect() as client, _own_namespace(client) as namespace:
+        try:
+            return LAB_DRILLS[name](topology, client, namespace, image, progress)
+        except KeyboardInterrupt:
+            return Verdict(name, topology.name, "", 0.0, True, ())
