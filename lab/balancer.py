@@ -214,21 +214,13 @@ async def follow(file: Path, routes: Routes) -> None:
 async def serve(namespace: str, file: Path) -> None:
     """Relay each route's address to its members, until cancelled."""
     routes = read_routes(file)
-    outside = {address: _listen(address) for address in routes if address[0] == "127.0.0.1"}
+    outside = {address: socket.create_server(address, backlog=512) for address in routes if address[0] == "127.0.0.1"}
     enter_network(namespace)
     loop = asyncio.get_running_loop()
     for address, members in routes.items():
-        sock = outside.get(address) or _listen(address)
+        sock = outside.get(address) or socket.create_server(address, backlog=512)
         await loop.create_server(functools.partial(ClientConnection, members, itertools.count()), sock=sock)
     await asyncio.gather(close_dead(), follow(file, routes))
-
-
-def _listen(address: Address) -> socket.socket:
-    sock = socket.socket()
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    sock.bind(address)
-    sock.listen(512)
-    return sock
 
 
 def main() -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
+from node.checks.system import read_text
 from node.devices.registry import DeviceCount
 from node.metrics.host import parse_meminfo
 from node.pressure.settings import MEMORY, STORAGE, PressureSettings
@@ -44,13 +45,6 @@ class HostFacts:
     max_pods: int = MAX_PODS
 
 
-def _text(path: str) -> str:
-    try:
-        return Path(path).read_text(encoding="utf-8", errors="replace").strip()
-    except OSError:
-        return ""
-
-
 class Observer:
     """Reads the host's properties. The disk capacity is that of the data directory's file system."""
 
@@ -58,15 +52,16 @@ class Observer:
         self._data_dir = data_dir
 
     def facts(self) -> HostFacts:
-        release = dict(line.split("=", 1) for line in _text("/etc/os-release").splitlines() if "=" in line)
+        release = dict(line.split("=", 1) for line in read_text("/etc/os-release").splitlines() if "=" in line)
         machine = platform.machine()
         return HostFacts(
             cpus=len(os.sched_getaffinity(0)),
-            memory=parse_meminfo(_text("/proc/meminfo")).get("MemTotal", 0),
+            memory=parse_meminfo(read_text("/proc/meminfo")).get("MemTotal", 0),
             disk=shutil.disk_usage(self._data_dir).total,
-            machine_id=_text("/etc/machine-id"),
-            system_uuid=_text("/sys/class/dmi/id/product_uuid") or _text("/etc/machine-id"),  # as a kubelet does
-            boot_id=_text("/proc/sys/kernel/random/boot_id"),
+            machine_id=read_text("/etc/machine-id").strip(),
+            system_uuid=read_text("/sys/class/dmi/id/product_uuid").strip()
+            or read_text("/etc/machine-id").strip(),  # as a kubelet does
+            boot_id=read_text("/proc/sys/kernel/random/boot_id").strip(),
             kernel=platform.release(),
             os_image=release.get("PRETTY_NAME", "Linux").strip('"'),
             architecture={"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine),

@@ -125,7 +125,7 @@ class Location:
             with suppress(OSError):  # a full disk is reported elsewhere
                 if is_due and not changed_polls:
                     latest.save()
-                if is_due or changed_polls or troubled_polls or (self._record and not _can_bind(self.address)):
+                if is_due or changed_polls or troubled_polls or (self._record and not is_own_address(self.address)):
                     latest = latest._read_again(note_aliases=is_due and not troubled_polls)
             reason = self._difference(latest)
             changed_polls = changed_polls + 1 if reason else 0
@@ -179,7 +179,8 @@ def _hints(data_dir: Path) -> tuple[str, ...]:
     return _load(data_dir / HINTS_FILE, tuple[str, ...]) or ()
 
 
-def _can_bind(ip: str) -> bool:
+def is_own_address(ip: str) -> bool:
+    """Whether an address belongs to this host, in the calling thread's network namespace. Nothing is sent."""
     with suppress(OSError), socket.socket(family_of(ip).socket_family, socket.SOCK_DGRAM) as probe:
         probe.bind((ip, 0))
         return True

@@ -26,7 +26,8 @@ import struct
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from steersman_common.ipfamilies import IPV4, IPV6, Family, family_of
+from steersman_common.ipfamilies import IPV4, IPV6, Family
+from steersman_common.relocation import is_own_address
 
 NETLINK_NETFILTER = 12
 NEW, GET, DELETE = 1 << 8, 1 << 8 | 1, 1 << 8 | 2  # NFNL_SUBSYS_CTNETLINK: IPCTNL_MSG_CT_NEW, GET, DELETE
@@ -129,17 +130,7 @@ def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target]
     if entry.endpoint in served:
         return False
     protocol, address, port = entry.destination
-    return entry.destination in opened or ((protocol, "", port) in opened and _is_local(address))
-
-
-def _is_local(address: str) -> bool:
-    """Whether an address belongs to this host, which is so if a socket can bind to it."""
-    with socket.socket(family_of(address).socket_family, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.bind((address, 0))
-        except OSError:
-            return False
-    return True
+    return entry.destination in opened or ((protocol, "", port) in opened and is_own_address(address))
 
 
 def question(protocol: int, family: Family = IPV4, *, unanswered: bool = True) -> bytes:

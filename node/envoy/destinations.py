@@ -8,7 +8,6 @@ protected by those nodes.
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Final
@@ -19,18 +18,9 @@ from steersman.types.proxy import Backend
 from steersman_common import destinations, mesh
 from steersman_common.ipfamilies import canonical, pod_cidrs
 from steersman_common.networkpolicies import Block
+from steersman_common.relocation import is_own_address
 
 ANY_NODE: Final = ""  # the address placeholder for node ports and host ports
-
-
-def is_own_address(address: str) -> bool:
-    """Whether an address belongs to this host. Nothing is sent."""
-    try:
-        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            probe.bind((address, 0))
-    except OSError:
-        return False
-    return True
 
 
 class Destinations:

@@ -11,7 +11,7 @@ import re
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -90,10 +90,8 @@ def parse_meminfo(text: str) -> dict[str, int]:
 def machine(stat: str, meminfo: str, vmstat: str) -> Cgroup:
     """Return the whole machine as if it were a cgroup."""
     cpu, memory, faults = parse_cpu(stat), parse_meminfo(meminfo), cgroups.keyed(vmstat)
-    return Cgroup(
-        cpu_ns=cpu.cpu_ns,
-        cpu_user_ns=cpu.cpu_user_ns,
-        cpu_system_ns=cpu.cpu_system_ns,
+    return replace(
+        cpu,
         memory_usage=memory.get("MemTotal", 0) - memory.get("MemFree", 0),
         inactive_file=memory.get("Inactive(file)", 0),
         cache=memory.get("Cached", 0),

@@ -61,12 +61,17 @@ def _uninitialized(pod: Pod, local: PodLocal) -> list[str]:
     return missing
 
 
+def init_failed(pod: Pod, local: PodLocal) -> bool:
+    """Whether an init container has failed and will not be restarted."""
+    init_states = [local.init.get(c.name) for c in pod.spec.init_containers if not is_sidecar(c)]
+    return any(state is not None and state.done and not state.succeeded for state in init_states)
+
+
 def phase(pod: Pod, local: PodLocal) -> str:
     """Return the pod's phase: Pending, Running, Succeeded or Failed."""
     if local.ended is not None and not _has_running_containers(local):
         return "Failed"
-    init_states = [local.init.get(c.name) for c in pod.spec.init_containers if not is_sidecar(c)]
-    if any(state is not None and state.done and not state.succeeded for state in init_states):
+    if init_failed(pod, local):
         return "Failed"
     if not initialized(pod, local) and not any(_ran(state) for state in local.containers.values()):
         return "Pending"

@@ -37,7 +37,7 @@ from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize
 from node.pods.state import ContainerLocal, PodLocal
-from node.pods.status import REJECTED, is_sidecar, pod_status
+from node.pods.status import REJECTED, init_failed, pod_status
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
@@ -250,7 +250,7 @@ class PodWorker:
         """Return whether the pod has already ended, which can be the case after the agent restarts."""
         states = self.local.containers
         ended = all(spec.name in states and states[spec.name].done for spec in self.pod.spec.containers)
-        return self.local.ended is not None or ended or self._init_failed()
+        return self.local.ended is not None or ended or init_failed(self.pod, self.local)
 
     async def _rejection(self) -> tuple[str, str] | None:
         """Return the reason and message if the pod must not start.
@@ -269,14 +269,6 @@ class PodWorker:
                         host, self.pod, adopted=self._adopted, started=self.local.sandbox_ready
                     )
         return rejection
-
-    def _init_failed(self) -> bool:
-        init_states = [
-            self.local.init[spec.name]
-            for spec in self.pod.spec.init_containers
-            if not is_sidecar(spec) and spec.name in self.local.init
-        ]
-        return any(state.done and not state.succeeded for state in init_states)
 
     def _follow_deadline(self) -> None:
         """Start or reset the timer for activeDeadlineSeconds."""

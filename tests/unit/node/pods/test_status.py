@@ -155,7 +155,7 @@ def test_which_log_is_meant(pod: Any) -> None:
 
 def test_a_machine_without_a_uuid_is_known_by_its_id(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     files = {"/etc/machine-id": "m1"}
-    monkeypatch.setattr(nodestatus, "_text", lambda path: files.get(path, ""))
+    monkeypatch.setattr(nodestatus, "read_text", lambda path: files.get(path, ""))
     assert Observer(tmp_path).facts().system_uuid == "m1"
     files["/sys/class/dmi/id/product_uuid"] = "u1"
     assert Observer(tmp_path).facts().system_uuid == "u1"
