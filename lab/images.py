@@ -14,15 +14,14 @@ import hashlib
 import io
 import json
 import re
-import socket
 import subprocess
 import tarfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from steersman_cli.machine import packages
 from steersman_common.images.client import Client
@@ -35,9 +34,6 @@ INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
 CONFIG_TYPE = "application/vnd.oci.image.config.v1+json"
 LAYER_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 ARCHITECTURE = Platform.local().architecture
-
-# Opens a connection to (host, port). Used for registries in another network namespace.
-Connect: TypeAlias = Callable[[str, int], socket.socket]
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,18 +186,17 @@ def _shared_libraries(program: Path) -> list[File]:
     return [File(path, Path(path).read_bytes(), 0o755) for path in re.findall(r"(?<!\S)(/\S+) \(0x", listed.stdout)]
 
 
-def busybox_files(busybox: Path | None = None) -> list[File]:
+def busybox_files() -> list[File]:
     """A root file system with this machine's busybox, any libraries that it needs, its applets, and three users.
 
     Raises:
         FileNotFoundError: busybox is not installed.
     """
-    if busybox is None:
-        installed = packages.find("busybox")
-        if installed is None:
-            command = packages.install_command(packages.packages_of(["busybox"]))
-            raise FileNotFoundError(f"busybox is not on the PATH: run `{command}`")
-        busybox = Path(installed)
+    installed = packages.find("busybox")
+    if installed is None:
+        command = packages.install_command(packages.packages_of(["busybox"]))
+        raise FileNotFoundError(f"busybox is not on the PATH: run `{command}`")
+    busybox = Path(installed)
     listed = subprocess.run([busybox, "--list"], check=True, capture_output=True, text=True)
     applets = sorted(set(listed.stdout.split()) - {"busybox"})
     return [
@@ -221,37 +216,30 @@ def busybox_files(busybox: Path | None = None) -> list[File]:
     ]
 
 
-def busybox_image(busybox: Path | None = None, *, annotations: Mapping[str, str] | None = None) -> BuiltImage:
+def busybox_image(*, annotations: Mapping[str, str] | None = None) -> BuiltImage:
     """Build the lab's substitute for `busybox:latest`."""
     path = "PATH=/usr/local/bin:/usr/bin:/bin"
-    return build([busybox_files(busybox)], command=("sh",), env=(path,), annotations=annotations)
+    return build([busybox_files()], command=("sh",), env=(path,), annotations=annotations)
 
 
 # --- pushing ------------------------------------------------------------------------------------------------------
 
 
-def push(image: BuiltImage, registry: str, repository: str, tag: str, *, connect: Connect | None = None) -> None:
+def push(image: BuiltImage, registry: str, repository: str, tag: str) -> None:
     """Upload an image to a registry that asks for no credentials, `registry` being "http://host:port".
 
     Raises:
         OSError: the registry cannot be reached.
         RuntimeError: the registry rejected the upload. The error has the registry's message.
     """
-    with _client(registry, connect) as client:
+    with _client(registry) as client:
         _upload(client, image, repository, tag)
 
 
-def push_index(
-    images: Sequence[tuple[str, BuiltImage]],
-    registry: str,
-    repository: str,
-    tag: str,
-    *,
-    connect: Connect | None = None,
-) -> Blob:
+def push_index(images: Sequence[tuple[str, BuiltImage]], registry: str, repository: str, tag: str) -> Blob:
     """Upload one image for each architecture and the index that names them; see `push`."""
     index_blob = index(images)
-    with _client(registry, connect) as client:
+    with _client(registry) as client:
         for _, image in images:
             _upload(client, image, repository, image.digest)
         client.put_manifest(repository, tag, index_blob.media_type, index_blob.data)
@@ -266,9 +254,9 @@ def _upload(client: Client, image: BuiltImage, repository: str, target: str) -> 
 
 
 @contextmanager
-def _client(registry: str, connect: Connect | None) -> Iterator[Client]:
+def _client(registry: str) -> Iterator[Client]:
     try:
-        with Client(Endpoint(f"{registry.rstrip('/')}/v2", direct=True, connect=connect), retries=0) as client:
+        with Client(Endpoint(f"{registry.rstrip('/')}/v2", direct=True), retries=0) as client:
             yield client
     except RegistryError as error:
         raise (ConnectionError if error.unreachable else RuntimeError)(str(error)) from error

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
 from typing import Any, Final
@@ -16,8 +15,6 @@ from node.envoy.api import discovery_pb2_grpc, external_processor_pb2_grpc
 from node.envoy.connections import ConnectionCounter
 from node.envoy.discovery import Answered, DeltaStream
 from node.envoy.resources import Snapshot
-
-log = logging.getLogger(__name__)
 
 ENDPOINTS_TIMEOUT_S: Final = 2.0  # the longest that routes are held back until Envoy requests a cluster's endpoints
 UNBOUNDED: Final = (("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1))

@@ -26,8 +26,6 @@ SHARED_S: Final = 1.0  # how long a reading is reused, because Prometheus scrape
 LAYERS_S: Final = 60.0  # how old a layer's size may be
 CONCURRENT_WALKS: Final = 4  # layers that containerd walks at once
 
-Name = tuple[str, str]  # namespace, name
-
 
 @dataclass(frozen=True, slots=True)
 class ContainerReading:

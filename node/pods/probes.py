@@ -18,7 +18,14 @@ from typing import Protocol
 from urllib.parse import urljoin, urlsplit
 
 from node.runtime.interface import Runtime, RuntimeFailure
-from steersman.types.core import Container, ExecAction, GRPCAction, HTTPGetAction, IntOrString, Probe, TCPSocketAction
+from steersman.types.core import (
+    Container,
+    GRPCAction,
+    HTTPGetAction,
+    IntOrString,
+    LifecycleHandler,
+    Probe,
+)
 from steersman_common.ipfamilies import host_port
 
 log = logging.getLogger(__name__)
@@ -50,15 +57,7 @@ class ProbeResult:
         return "unknown" if self.unknown else "success" if self.ok else "failure"
 
 
-class Action(Protocol):
-    """What probes and hooks have in common: one of the fields is set."""
-
-    @property
-    def exec(self) -> ExecAction | None: ...
-    @property
-    def http_get(self) -> HTTPGetAction | None: ...
-    @property
-    def tcp_socket(self) -> TCPSocketAction | None: ...
+Action = Probe | LifecycleHandler
 
 
 class Fallback(Protocol):

@@ -300,11 +300,6 @@ class Exit:
     finished_at: dt.datetime
     message: str = ""
 
-    @property
-    def signal(self) -> int:
-        """The signal that ended it, or 0."""
-        return self.code - 128 if 128 < self.code <= 128 + 64 else 0
-
 
 @dataclass(frozen=True, slots=True)
 class Container:

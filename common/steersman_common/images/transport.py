@@ -65,7 +65,6 @@ class Endpoint:
         tls: makes the TLS settings, when they are first needed.
         server_name: the name in its certificate, if that is not the URL's host.
         direct: never use a proxy.
-        connect: opens the TCP connection instead, for a registry in another network namespace.
         client_keys: the private keys of the client certificates in `tls`.
     """
 
@@ -75,7 +74,6 @@ class Endpoint:
     server_name: str = ""
     direct: bool = False
     headers: Headers = field(default_factory=dict)
-    connect: Callable[[str, int], socket.socket] | None = None
     client_keys: tuple[Path, ...] = ()
 
 
@@ -233,9 +231,7 @@ class Transport:
             raise RegistryError("the request was cancelled")
         if origin.scheme == "https" and self._tls is None:
             self._tls = self._endpoint.tls()
-        if self._endpoint.connect is not None:
-            connection = self._endpoint.connect(origin.host, origin.port)
-        elif proxy is None:
+        if proxy is None:
             connection = dialing.dial(origin.host, origin.port, timeout_s)
         elif origin.scheme == "http":
             connection = dialing.dial_proxy(proxy, timeout_s)

@@ -97,7 +97,7 @@ async def test_a_container_that_ignores_term_is_killed_after_the_grace(bench):
     container = await bench.run("sh", "-c", "trap '' TERM; echo up; while :; do sleep 0.05; done")
     await bench.printed(container, "up")
     exit_ = await bench.runtime.stop(container.id, 0.3)
-    assert (exit_.code, exit_.signal) == (137, signal.SIGKILL)
+    assert exit_.code == 128 + signal.SIGKILL
 
 
 async def test_removal_leaves_nothing_but_the_log(bench, containerd):
