@@ -29,6 +29,7 @@ from lab.topology import (
     LabError,
     Topology,
 )
+from node.host import mounts
 from node.volumes import diskimage
 from steersman import config as configuration
 from steersman._files import write_atomically
@@ -206,8 +207,7 @@ def down(name: str, progress: Progress) -> bool:
 
 def _unmount_below(directory: Path) -> None:
     """Unmount anything that a crash left below the directory. Normally, mounts vanish with the hosts' namespaces."""
-    mounted = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-    for target in sorted((path for path in mounted if path.startswith(f"{directory}/")), reverse=True):
+    for target in mounts.mounts_below(directory):
         subprocess.run(["umount", "--lazy", target], capture_output=True, check=False)
 
 

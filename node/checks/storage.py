@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import System, exists, read_text
-from node.host.mounts import unescaped
+from node.host import mounts
 from node.pressure.settings import DISK_RESERVE
 from steersman_common.checks.findings import Finding, error, ok, warning
 
@@ -41,7 +41,7 @@ class FileSystem:
 def read(path: Path) -> FileSystem:
     resolved = Path(os.path.realpath(path))
     nearest = next(filter(exists, (resolved, *resolved.parents)))
-    mount_point, kind = mount_of(nearest, read_text("/proc/self/mountinfo"))
+    mount_point, kind = mount_of(nearest, mounts.table() if exists("/proc/self/mountinfo") else [])
     usage = os.statvfs(nearest)
     return FileSystem(
         path=path,
@@ -55,15 +55,14 @@ def read(path: Path) -> FileSystem:
     )
 
 
-def mount_of(path: Path, mountinfo: str) -> tuple[str, str]:
+def mount_of(path: Path, table: list[list[str]]) -> tuple[str, str]:
     """The mount point and the file system type of a path."""
     mount_point, kind = "/", "unknown"
-    for line in mountinfo.splitlines():
-        fields, _, source = line.partition(" - ")
-        point = unescaped(fields.split()[4])
+    for fields in table:
+        point = mounts.unescaped(fields[4])
         # A later mount hides earlier ones at and below its mount point. The root may be listed after its children.
         if path.is_relative_to(point) and (point != "/" or mount_point == "/"):
-            mount_point, kind = point, source.split()[0]
+            mount_point, kind = point, fields[fields.index("-") + 1]
     return mount_point, kind
 
 

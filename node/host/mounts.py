@@ -95,17 +95,22 @@ def unmount(target: str | Path) -> None:
 
 def share(directory: Path) -> None:
     """Propagate mounts below a directory to and from containers that mount it as Bidirectional. Raises OSError."""
-    with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
-        # In mountinfo, field 4 is the mount point, and the propagation tags start at field 6.
-        entries = [line.split(" - ")[0].split() for line in table]
-    covering = [fields for fields in entries if directory.is_relative_to(unescaped(fields[4]))]
-    innermost = max(covering, key=lambda fields: len(fields[4]))  # if mounts are stacked, the last is on top
-    innermost = [fields for fields in covering if fields[4] == innermost[4]][-1]
-    if any(field.startswith("shared:") for field in innermost[6:]):
+    directory = directory.resolve()
+    covering = [fields for fields in table() if directory.is_relative_to(unescaped(fields[4]))]
+    innermost = max(reversed(covering), key=lambda fields: len(fields[4]))  # if mounts are stacked, the last is on top
+    if any(field.startswith("shared:") for field in innermost[6 : innermost.index("-")]):
         return
     if unescaped(innermost[4]) != str(directory):
         mount(str(directory), directory, flags=MS_BIND | MS_REC)
     mount("none", directory, flags=MS_SHARED)
+
+
+def table() -> list[list[str]]:
+    """Return the fields of each mount in mountinfo. A path can have any bytes, and has no symbolic links.
+
+    Field 2 is the device, and field 4 the mount point. Propagation tags start at field 6. The type follows "-".
+    """
+    return [line.split(" ") for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n") if line]
 
 
 def unescaped(point: str) -> str:
@@ -115,21 +120,15 @@ def unescaped(point: str) -> str:
 
 def mounts_below(root: Path) -> list[Path]:
     """Mount points below a directory, deepest first."""
-    prefix = f"{root}/"
-    points = []
-    with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
-        for line in table:
-            point = unescaped(line.split(" ", 5)[4])
-            if point.startswith(prefix):
-                points.append(Path(point))
+    prefix = f"{root.resolve()}/"
+    points = [Path(point) for fields in table() if (point := unescaped(fields[4])).startswith(prefix)]
     return sorted(points, key=lambda path: len(path.parts), reverse=True)
 
 
 def mounts_of(device: int) -> list[Path]:
     """Return the mount points of a device's file system, including bind mounts of its subdirectories."""
     number = f"{os.major(device)}:{os.minor(device)}"
-    with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
-        return [Path(unescaped(fields[4])) for fields in map(str.split, table) if fields[2] == number]
+    return [Path(unescaped(fields[4])) for fields in table() if fields[2] == number]
 
 
 def enter(namespace: str | Path) -> None:

@@ -51,12 +51,13 @@ def test_space_and_inodes(changes, status):
 
 
 def test_the_visible_mount_is_found():
-    table = (
+    mountinfo = (
         "20 1 0:1 / /var/lib rw - xfs /dev/b rw\n"
         "1 0 0:2 / / rw shared:1 - ext4 /dev/a rw\n"
         "21 1 0:3 / /srv/my\\040disk/hidden rw - nfs4 host:/ rw\n"
         "22 1 0:4 / /srv/my\\040disk rw - btrfs /dev/c rw\n"
     )
+    table = [line.split() for line in mountinfo.splitlines()]
     assert mount_of(Path("/var/lib/containerd"), table) == ("/var/lib", "xfs")
     assert mount_of(Path("/var/library"), table) == ("/", "ext4")
     assert mount_of(Path("/srv/my disk/hidden/x"), table) == ("/srv/my disk", "btrfs")
