@@ -66,5 +66,5 @@ def thaw(notes: Path) -> None:
 
 def _thaw_noted(note: Path) -> None:
     for target in reversed(note.read_text().splitlines()):
-        with suppress(OSError):
+        with suppress(OSError, ValueError):  # a power cut can leave a note full of zeros
             freezer.thaw(Path(target))

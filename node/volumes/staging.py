@@ -31,7 +31,7 @@ def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
     path = volume_path.with_name(f".{volume_path.name}.{purpose}")
     note = notes / f"{NOTE_PREFIX}{path.name}"
     notes.mkdir(parents=True, exist_ok=True)
-    write_atomically(note, str(path))
+    write_atomically(note, str(path), durable=True)
     try:
         remove(path)
         yield path
@@ -59,9 +59,10 @@ def sweep(notes: Path) -> None:
 def _discard(note: Path) -> None:
     try:
         path = Path(note.read_text())
-        remove(path)
-        image_at(path.with_name(f".{path.name}")).unlink(missing_ok=True)  # an image that was being formatted
-        note.with_name(path.name).unlink(missing_ok=True)  # the note of its layout
+        if note.name == f"{NOTE_PREFIX}{path.name}":  # a power cut can leave a note incomplete
+            remove(path)
+            image_at(path.with_name(f".{path.name}")).unlink(missing_ok=True)  # an image that was being formatted
+            note.with_name(path.name).unlink(missing_ok=True)  # the note of its layout
         note.unlink()
     except OSError as error:
         log.warning("the temporary volume noted in %s cannot be deleted: %s", note, error)
