@@ -6,6 +6,7 @@ import ctypes
 import errno
 import os
 import re
+from contextlib import suppress
 from pathlib import Path
 
 MS_RDONLY, MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MS_SHARED = (
@@ -91,6 +92,18 @@ def unmount(target: str | Path) -> None:
     """
     if _libc.umount2(os.fsencode(target), MNT_DETACH) != 0 and ctypes.get_errno() not in (errno.EINVAL, errno.ENOENT):
         raise _errno_error(f"unmount {target}")
+
+
+def remove_mount_points(directory: Path) -> None:
+    """Unmount a directory's entries, and remove them and the directory, if it exists. Raises OSError.
+
+    Nothing is deleted recursively, because a mount that remains may hold data.
+    """
+    with suppress(FileNotFoundError):
+        for entry in list(directory.iterdir()):
+            unmount(entry)
+            entry.rmdir() if entry.is_dir() else entry.unlink(missing_ok=True)
+        directory.rmdir()
 
 
 def share(directory: Path) -> None:

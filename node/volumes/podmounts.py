@@ -32,9 +32,4 @@ class PodMounts:
 
     def release(self, pod_uid: str) -> None:
         """Unmount a pod's volumes. They hold data, so nothing is removed but empty directories. Raises OSError."""
-        folder = self._folder / pod_uid
-        if folder.exists():
-            for mount_point in folder.iterdir():
-                kernel.unmount(mount_point)
-                mount_point.rmdir()
-            folder.rmdir()
+        kernel.remove_mount_points(self._folder / pod_uid)

@@ -228,7 +228,7 @@ class Volumes:
     def tear_down(self, uid: str) -> None:
         """Unmount a pod's volumes and delete the ephemeral ones. A plug-in's unmount error is passed on."""
         self._pod_locks.pop(uid, None)
-        _unmount_sub_paths(self._parts / uid)
+        kernel.remove_mount_points(self._parts / uid)
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)
         for directory in (self._root / uid / PARTS, self._root / uid / VOLUMES):
@@ -246,19 +246,6 @@ def _setup_error(volume: Volume, error: Exception) -> VolumeError:
 
 def _mismatch(volume: Volume, mode: str, field: str) -> str:
     return f"volume {volume.name} has volumeMode {mode}, but is specified in {field}"  # the kubelet's words
-
-
-def _unmount_sub_paths(directory: Path) -> None:
-    """Unmount claims' subPaths and remove their mount points.
-
-    Nothing is deleted recursively, because they hold data.
-    """
-    if not directory.exists():
-        return
-    for mount_point in directory.iterdir():
-        kernel.unmount(mount_point)
-        mount_point.rmdir() if mount_point.is_dir() else mount_point.unlink()
-    directory.rmdir()
 
 
 def _comes_from_api(volume: Volume) -> bool:

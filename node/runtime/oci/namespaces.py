@@ -34,6 +34,7 @@ from node.host.mounts import (
     MS_NOSUID,
     enter,
     mount,
+    remove_mount_points,
     unmount,
     unshare,
 )
@@ -142,12 +143,7 @@ class Namespaces:
 
     def remove(self, pod_uid: str) -> None:
         """Remove a pod's namespaces, with whatever an agent of another version kept beside them. Raises OSError."""
-        home = self._directory / pod_uid
-        with contextlib.suppress(FileNotFoundError):
-            for entry in list(home.iterdir()):
-                unmount(entry)
-                entry.rmdir() if entry.is_dir() else entry.unlink(missing_ok=True)
-            home.rmdir()
+        remove_mount_points(self._directory / pod_uid)
 
     def list(self) -> list[str]:
         """Return the uids of the pods that have a directory here."""
