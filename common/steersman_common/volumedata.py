@@ -17,6 +17,7 @@ from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any, Final
 
+from steersman._document import annotations_of
 from steersman.types import Pod
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
@@ -42,14 +43,14 @@ class State(StrEnum):
 
 def data_id(volume: Document) -> str:
     """Return the ID of the data of a PersistentVolume, or of a TrashedVolume's `spec.volume`."""
-    annotations, source = _annotations(volume), volume["spec"].get("local") or volume["spec"].get("hostPath")
+    annotations, source = annotations_of(volume), volume["spec"].get("local") or volume["spec"].get("hostPath")
     default = PurePosixPath(source["path"]).name if source and is_provisioned(volume) else volume["metadata"]["name"]
     return annotations.get(DATA_ID) or default
 
 
 def is_provisioned(volume: Document) -> bool:
     """Whether the cluster's own provisioner made a PersistentVolume."""
-    return _annotations(volume).get(local.PROVISIONED_BY) == local.PROVISIONER
+    return annotations_of(volume).get(local.PROVISIONED_BY) == local.PROVISIONER
 
 
 def belongs_to(volume: Document, claim: Document) -> bool:
@@ -69,7 +70,7 @@ def claim_users(pods: Iterable[Pod], claim: str) -> list[Pod]:
 
 def volume_state(volume: Document) -> State:
     """Return the state of a PersistentVolume's data, as its node last reported it."""
-    annotations = _annotations(volume)
+    annotations = annotations_of(volume)
     if annotations.get(local.PROBLEM) == local.DATA_MISSING:
         return State.LOST
     if is_provisioned(volume) and (local.LAYOUT not in annotations or local.LOSS_ACCEPTED in annotations):
@@ -91,7 +92,7 @@ def claim_state(claim: Document, volume: Document | None) -> State:
 
 def awaited_backup(claim: Document) -> str:
     """Return the ID of the backup whose data a claim is still waiting for, or ""."""
-    annotations, is_filling = _annotations(claim), claim_state(claim, None) == State.FILLING
+    annotations, is_filling = annotations_of(claim), claim_state(claim, None) == State.FILLING
     return annotations.get(SWAPPING) or (annotations.get(RESTORING, "") if is_filling else "")
 
 
@@ -115,7 +116,3 @@ def problem(claim: Document | None, volume: Document | None, expected_id: str) -
     if volume is None or claim.get("status", {}).get("phase") != "Bound":
         return "the claim is not bound"
     return "" if data_id(volume) == expected_id else "the claim has other data"
-
-
-def _annotations(document: Document) -> Mapping[str, str]:
-    return document["metadata"].get("annotations") or {}

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
+from steersman._document import annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Pod
 from steersman.types.storage import PersistentVolume, StorageClass
@@ -33,7 +34,7 @@ def admit_claim(request: Request, view: View) -> ApiError | None:
     spec = claim.get("spec") or {}
     if request.operation == DELETE:
         document = view.find("PersistentVolume", "", spec["volumeName"]) if spec.get("volumeName") else None
-        if document and belongs_to(document, claim) and local.PROVISIONED_BY in _annotations(document):
+        if document and belongs_to(document, claim) and local.PROVISIONED_BY in annotations_of(document):
             volume = PersistentVolume.from_dict(dict(document))
             period_s = _trash_period(volume, view)
             advice = f". {trash.restore_advice(volume.name, name, request.namespace)}" if period_s else ""
@@ -71,9 +72,9 @@ def validate(request: Request, view: View) -> ApiError | None:
     if request.operation == CREATE:
         problem = _path_problem(document, view)
         return request.forbidden(problem) if problem else None
-    is_new_move = _annotations(document).get(local.MOVING_TO) not in (
+    is_new_move = annotations_of(document).get(local.MOVING_TO) not in (
         None,
-        _annotations(request.old).get(local.MOVING_TO),
+        annotations_of(request.old).get(local.MOVING_TO),
     )
     if is_new_move and (claim := document["spec"].get("claimRef")) and not _is_lost(document, view):
         pods = (Pod.from_dict(dict(pod)) for pod in view.objects("Pod", claim.get("namespace", "")))
@@ -85,21 +86,21 @@ def validate(request: Request, view: View) -> ApiError | None:
 def _path_problem(new: Document, view: View) -> str:
     """Return why a new volume may not have its path, or "". Adopting is also the first step in deleting an orphan."""
     name, path = new["metadata"].get("name"), new["spec"]["local"].get("path", "")
-    node, directory = _annotations(new).get(local.SELECTED_NODE), path.rpartition("/")[2]
+    node, directory = annotations_of(new).get(local.SELECTED_NODE), path.rpartition("/")[2]
     for other_name in {directory, f"{directory}-{node}"} - {name, ""}:
         other = view.find("PersistentVolume", "", other_name)
         if (
             other
-            and _annotations(other).get(local.SELECTED_NODE) == node
-            and local.ADOPTED in {*_annotations(new), *_annotations(other)}
+            and annotations_of(other).get(local.SELECTED_NODE) == node
+            and local.ADOPTED in {*annotations_of(new), *annotations_of(other)}
         ):
             return f"{path} on {node} has the data of the volume {other_name}: choose another node"
-        is_original = _annotations(other).get(local.MOVED_FROM, "").startswith(f"{node}/")
+        is_original = annotations_of(other).get(local.MOVED_FROM, "").startswith(f"{node}/")
         is_deletion = (new["spec"].get("claimRef") or {}).get("name") == deletion_claim(directory)
         if other and is_original and is_deletion and _is_lost(other, view):
             return f"{path} on {node} is the last copy of {other_name}, whose moved data is missing: adopt it"
     # Trashed data looks orphaned to a user who may not list the trash, or on a second node that sees the same disk.
-    for trashed in _trash(view) if local.ADOPTED in _annotations(new) else ():
+    for trashed in _trash(view) if local.ADOPTED in annotations_of(new) else ():
         # Under another name, another node's outdated copy may be adopted.
         is_same = trashed.name == name or trashed.spec.node == node
         if trashed.path == path and is_same and trashed.state != trash.RESTORING:
@@ -116,7 +117,7 @@ def _is_erasable(volume: Document) -> bool:
 
 
 def _is_lost(volume: Document, view: View) -> bool:
-    node = view.find("Node", "", _annotations(volume).get(local.SELECTED_NODE, ""))
+    node = view.find("Node", "", annotations_of(volume).get(local.SELECTED_NODE, ""))
     return node is None or volume_state(volume) == State.LOST
 
 
@@ -132,7 +133,3 @@ def _trash_period(volume: PersistentVolume, view: View) -> float:
 
 def _trash(view: View) -> Iterator[TrashedVolume]:
     return (TrashedVolume.from_dict(dict(item)) for item in view.objects(TrashedVolume.KIND, ""))
-
-
-def _annotations(document: Document | None) -> Document:
-    return (document["metadata"].get("annotations") or {}) if document else {}

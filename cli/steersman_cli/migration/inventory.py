@@ -68,10 +68,6 @@ def labels_of(document: Document) -> dict[str, str]:
     return document.get("metadata", {}).get("labels") or {}
 
 
-def annotations_of(document: Document) -> dict[str, str]:
-    return document.get("metadata", {}).get("annotations") or {}
-
-
 def title(document: Document) -> str:
     """How the plan and `--exclude` name an object: NAMESPACE/KIND/NAME, or KIND/NAME if it is cluster-wide."""
     return f"{namespace(document)}/{display_name(document)}".lstrip("/")

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from steersman._document import Document
-from steersman_cli.migration.inventory import CLAIM, annotations_of, name, namespace
+from steersman._document import Document, annotations_of
+from steersman_cli.migration.inventory import CLAIM, name, namespace
 from steersman_cli.migration.network import BUILT_IN, class_of, controller_here
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER, is_tls_port, traefik_options

@@ -12,7 +12,7 @@ from contextlib import aclosing, contextmanager
 from dataclasses import replace
 from typing import Final
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
@@ -22,7 +22,7 @@ from steersman_cli.backup.claims import new_volume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.writer import ObjectWriter
 from steersman_cli.migration import planner, reader, selection, stopping
-from steersman_cli.migration.inventory import CLAIM, Inventory, annotations_of, name, namespace, title, uid
+from steersman_cli.migration.inventory import CLAIM, Inventory, name, namespace, title, uid
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, FINGERPRINT, MIGRATED_FROM, Copy, Level, Plan
 from steersman_cli.migration.reader import Contents, Reader
 from steersman_cli.migration.source import MigrationError, Source

@@ -6,10 +6,10 @@ import copy
 import re
 from typing import Any, Final
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman.types import ConfigMap
 from steersman.types.ingress import Ingress
-from steersman_cli.migration.inventory import annotations_of, containers_of, key, name, namespace, title, uid
+from steersman_cli.migration.inventory import containers_of, key, name, namespace, title, uid
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common import foreign
 from steersman_common.checks.ingress import BROKEN

@@ -5,21 +5,12 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman.client import AsyncClient
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import ObjectWriter, is_blank_default_account
 from steersman_cli.migration import k3s, network, selection, stopping, storage, workloads
-from steersman_cli.migration.inventory import (
-    CLAIM,
-    Inventory,
-    annotations_of,
-    labels_of,
-    namespace,
-    pod_template,
-    title,
-    uid,
-)
+from steersman_cli.migration.inventory import CLAIM, Inventory, labels_of, namespace, pod_template, title, uid
 from steersman_cli.migration.plan import (
     API_EXTENSIONS,
     COMPLETED,

@@ -8,20 +8,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import is_blank_default_account
-from steersman_cli.migration.inventory import (
-    CLAIM,
-    Inventory,
-    annotations_of,
-    key,
-    labels_of,
-    name,
-    namespace,
-    uid,
-    volumes_of,
-)
+from steersman_cli.migration.inventory import CLAIM, Inventory, key, labels_of, name, namespace, uid, volumes_of
 from steersman_cli.migration.plan import COMPLETED, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign

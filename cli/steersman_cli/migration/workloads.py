@@ -9,14 +9,13 @@ import json
 import re
 from typing import Final
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman._mergepatch import merge_patch
 from steersman_cli.migration import stopping
 from steersman_cli.migration.inventory import (
     CLAIM,
     WORKLOADS,
     Inventory,
-    annotations_of,
     claims_of,
     containers_of,
     is_active,

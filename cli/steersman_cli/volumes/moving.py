@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 
-from steersman._document import Document
+from steersman._document import Document, annotations_of
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.types import Node
@@ -85,20 +85,20 @@ async def resume(
         check_movable(volume)
         placement.ready_node({node.name: node for node in map(Node.from_dict, nodes)}, volume.node)
         await placement.reschedule_pods(client, volume, volume.node, progress)
-        await _delete_original(client, volume, _annotations(volume.document)[local.MOVED_FROM], progress)
+        await _delete_original(client, volume, annotations_of(volume.document)[local.MOVED_FROM], progress)
     return volumes
 
 
 def moved_from(document: Document) -> str:
     """The node that still has the old copy of a moved volume, or ""."""
-    return _annotations(document).get(local.MOVED_FROM, "").partition("/")[0]
+    return annotations_of(document).get(local.MOVED_FROM, "").partition("/")[0]
 
 
 async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Progress) -> str:
     """Copy the data to a node, and return its layout there."""
     # Opening the export first shows that the original exists.
     async with transfer.exported(client, volume.node, [volume.document], unused=True) as export:
-        if earlier_target := _annotations(volume.document).get(local.COPIED_TO, "").partition("/")[0]:
+        if earlier_target := annotations_of(volume.document).get(local.COPIED_TO, "").partition("/")[0]:
             await _own_copy(client, volume, earlier_target)
             try:  # pods may have changed the original since, so that copy cannot be used
                 await _delete_copy(client, volume, earlier_target, "", progress)
@@ -122,7 +122,7 @@ async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:
     revision = (await placement.reread(client, volume))["metadata"]["resourceVersion"]
     annotations = {local.COPIED_TO: f"{node}/{SystemEntropy().token(8)}"}
     await client.patch(VOLUMES, volume.name, {"metadata": {"resourceVersion": revision, "annotations": annotations}})
-    _annotations(volume.document).update(annotations)
+    volume.document["metadata"]["annotations"].update(annotations)
 
 
 async def _delete_original(client: AsyncClient, volume: Volume, origin: str, progress: Progress) -> None:
@@ -154,7 +154,3 @@ async def _delete_copy(client: AsyncClient, volume: Volume, node: str, uid: str,
             await recovery.delete(client, copy)
         elif copy.status == ORPHANED:
             progress.warn(f"the copy of {volume.name} on {node} is kept, because it was used after the move began")
-
-
-def _annotations(document: Document) -> dict[str, str]:
-    return document["metadata"].get("annotations", {})
