@@ -34,6 +34,7 @@ from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common import localvolumes as local
 from steersman_common import trash
+from steersman_common.notfound import or_none
 from steersman_common.volumedata import (
     DATA_ID,
     RESTORING,
@@ -116,7 +117,7 @@ class VolumeRestorer:
         subject = f"the previous data of {claim.get('name', volume['metadata']['name'])}"
         with suppress(TimeoutError, ApiError):
             async with asyncio.timeout(TRASH_WAIT_S):
-                while await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name) is None:
+                while await or_none(self.client.get(trash.TrashedVolume.PLURAL, name)) is None:
                     await asyncio.sleep(recovery.POLL_S)
             advice = trash.restore_advice(name, claim.get("name", "replaced"), claim.get("namespace"))
             self.progress.begin(f"{subject} is in the trash. {advice}")
@@ -323,7 +324,7 @@ class VolumeRestorer:
         if not claim["spec"].get("volumeName"):
             claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
         volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
-        volume = await recovery.get_or_none(self.client, VOLUMES, volume_name)
+        volume = await or_none(self.client.get(VOLUMES, volume_name))
         if volume is None:
             node = await self._create_volume(
                 saved, claim, is_own_copy=bool(awaited) and claim["status"]["phase"] == "Pending"
@@ -348,7 +349,7 @@ class VolumeRestorer:
 
     async def _create_volume(self, saved: SavedVolume, claim: Document, *, is_own_copy: bool) -> str:
         name = claim["spec"]["volumeName"]
-        if not is_own_copy and await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name):
+        if not is_own_copy and await or_none(self.client.get(trash.TrashedVolume.PLURAL, name)):
             raise BackupError(
                 f"the claim names the volume {name}, which is in the trash and may have newer data than the backup: see "
                 "`steer volume list`. To use the backup instead, delete the claim and repeat the command"

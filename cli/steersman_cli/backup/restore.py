@@ -39,6 +39,7 @@ from steersman_cli.volumes.transfer import DataExistsError
 from steersman_common import savedobjects as objects
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
+from steersman_common.notfound import or_none
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
 from steersman_common.trash import TRASHED, restore_advice
@@ -277,7 +278,7 @@ class Restorer:
                 f"{self._sources.older_backups()}"
             )
         into = into or name
-        existing = await recovery.get_or_none(self._client, "namespaces", into)
+        existing = await or_none(self._client.get("namespaces", into))
         if existing is not None and existing["metadata"].get("deletionTimestamp"):
             raise BackupError(f"the namespace {into} is being deleted: wait until it is gone, or use --into")
         documents = objects.restorable(self._objects, name)

@@ -18,6 +18,7 @@ from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import recovery
 from steersman_common import savedobjects as objects
+from steersman_common.notfound import ignoring, or_none
 
 FIELD_MANAGER: Final = "steer-restore"
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
@@ -33,7 +34,7 @@ class ObjectWriter:
     async def current(self, saved: Document) -> Document | None:
         """Return the cluster's object with the same kind and name as a saved object, or None."""
         metadata = saved["metadata"]
-        return await recovery.get_or_none(self._client, _type(saved), metadata["name"], metadata.get("namespace", ""))
+        return await or_none(self._client.get(_type(saved), metadata["name"], metadata.get("namespace", "")))
 
     async def _patch(self, current: Document, patch: Document, subresource: str = "") -> Document:
         metadata = current["metadata"]
@@ -135,13 +136,10 @@ class ObjectWriter:
         """The second pass: give an unfinished object its owners and field managers. `owners` are saved objects by UID."""
 
         async def attempt() -> bool:
-            try:
+            with ignoring("Conflict", "NotFound"):  # a controller has changed or deleted the object
                 await self._finish(saved, owners)
-            except ApiError as error:
-                if error.reason not in ("Conflict", "NotFound"):  # a controller has changed or deleted the object
-                    raise
-                return False
-            return True
+                return True
+            return False
 
         await recovery.until(attempt, f"{objects.display_name(saved)} is still being changed by others")
 

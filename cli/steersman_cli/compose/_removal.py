@@ -15,6 +15,7 @@ from steersman_cli.compose._claims import MANAGED_BY, Claims, is_implicit, proje
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
+from steersman_common.notfound import ignoring, or_none
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
 
@@ -51,14 +52,11 @@ class Remover:
 
     async def delete(self, kind: str, name: str, *, wait: bool = False, grace: int | None = None) -> None:
         """Delete an object if it exists. With `wait`, return when it and its pods are gone."""
-        try:
+        with ignoring("NotFound"):
             propagation: Any = "Foreground" if wait else "Background"
             result = await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
             for warning in result.warnings:
                 self._say(f"Warning: {warning}")
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
         while wait and (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
             if not await self._client.pause(POLL_S):
                 return  # in a simulation, nothing changes any more
@@ -196,12 +194,8 @@ class Remover:
 
     async def _drop_namespace(self) -> None:
         """Delete the namespace if Compose created it and it has no claims or pods left."""
-        try:
-            namespace = await self._client.get("namespaces", self._namespace)
-        except ApiError as error:
-            if error.reason == "NotFound":
-                return
-            raise
+        if (namespace := await or_none(self._client.get("namespaces", self._namespace))) is None:
+            return
         labels = namespace["metadata"].get("labels", {})
         if labels.get(MANAGED_BY) != MANAGER_NAME:
             return

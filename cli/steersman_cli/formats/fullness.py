@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman.errors import ApiError
 from steersman.manifests import Document
+from steersman_common.notfound import ignoring
 
 METRICS: Final = "metrics.k8s.io/v1beta1/PersistentVolumeClaimMetrics"
 
@@ -17,13 +17,10 @@ async def claim_usage(client: AsyncClient, namespace: str) -> dict[tuple[str, st
 
     The result is empty if the user may not read the metrics.
     """
-    try:
+    with ignoring("Forbidden", "NotFound"):  # an older cluster does not measure them
         listing = await client.list(METRICS, namespace)
-    except ApiError as error:
-        if error.reason in ("Forbidden", "NotFound"):  # an older cluster does not measure them
-            return {}
-        raise
-    return {(claim["metadata"]["namespace"], claim["metadata"]["name"]): claim for claim in listing.items}
+        return {(claim["metadata"]["namespace"], claim["metadata"]["name"]): claim for claim in listing.items}
+    return {}
 
 
 def used_percentage(claim: Document) -> str:

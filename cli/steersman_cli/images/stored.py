@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from steersman.errors import ApiError
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.reference import Reference
+from steersman_common.notfound import ignoring
 
 
 def stored_manifests(registry: ClusterRegistry, name: Reference, target: str = "") -> list[Manifest]:
@@ -13,9 +13,6 @@ def stored_manifests(registry: ClusterRegistry, name: Reference, target: str = "
     top = Manifest(*registry.manifest(name, target))
     below: list[Manifest] = []
     for entry in top.document.get("manifests") or ():
-        try:
+        with ignoring("NotFound"):
             below += stored_manifests(registry, name, entry["digest"])
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
     return [*below, top]

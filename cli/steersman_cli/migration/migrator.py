@@ -26,11 +26,12 @@ from steersman_cli.migration.inventory import CLAIM, Inventory, name, namespace,
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, FINGERPRINT, MIGRATED_FROM, Copy, Level, Plan
 from steersman_cli.migration.reader import Contents, Reader
 from steersman_cli.migration.source import MigrationError, Source
-from steersman_cli.volumes import recovery, transfer, verification
+from steersman_cli.volumes import transfer, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common import localvolumes as local
 from steersman_common import volumedata
+from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
@@ -131,7 +132,7 @@ class Migrator:
 
     async def _is_copied(self, claim: Document, contents: Contents) -> bool:
         """Whether an earlier run has copied the data. Raises MigrationError if that copy is outdated or lost."""
-        volume = await recovery.get_or_none(self._client, VOLUMES, claim["spec"]["volumeName"])
+        volume = await or_none(self._client.get(VOLUMES, claim["spec"]["volumeName"]))
         if volume is None and claim["status"]["phase"] != "Pending":
             raise MigrationError("the claim here has lost its volume: see `steer volume list`")
         if volume is not None and annotations_of(volume).get(FINGERPRINT) != contents.fingerprint:

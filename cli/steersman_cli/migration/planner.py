@@ -22,10 +22,11 @@ from steersman_cli.migration.plan import (
     Plan,
 )
 from steersman_cli.migration.source import MigrationError
-from steersman_cli.volumes.recovery import VOLUMES, get_or_none
+from steersman_cli.volumes.recovery import VOLUMES
 from steersman_common import localvolumes as local
 from steersman_common import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.notfound import or_none
 
 TARGET_KINDS: Final = (
     "v1/Namespace",
@@ -64,7 +65,7 @@ async def make_plan(client: AsyncClient, current: Inventory, options: Options) -
     for entry in plan.copies:
         if uid(entry.claim) in plan.objects and (claim := await writer.current(entry.claim)):
             volume_name = claim["spec"].get("volumeName")
-            volume = await get_or_none(client, VOLUMES, volume_name) if volume_name else None
+            volume = await or_none(client.get(VOLUMES, volume_name)) if volume_name else None
             entry.node = annotations_of(volume or {}).get(local.SELECTED_NODE) or annotations_of(claim).get(
                 DATA_NODE, ""
             )

@@ -16,6 +16,7 @@ from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.replacement import JOURNAL
 from steersman_common import localvolumes as local
+from steersman_common.notfound import ignoring
 from steersman_common.trash import TrashedVolume
 
 HOSTNAME: Final = "kubernetes.io/hostname"
@@ -146,12 +147,9 @@ async def _visible_trash(client: AsyncClient) -> list[Volume]:
 
     A role that was written before the trash existed must still be able to list volumes.
     """
-    try:
+    with ignoring("Forbidden"):
         return await list_trash(client)
-    except ApiError as error:
-        if error.reason != "Forbidden":
-            raise
-        return []
+    return []
 
 
 async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> list[Document] | str:

@@ -18,6 +18,7 @@ from steersman_cli.volumes.listing import MISSING, Volume
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
+from steersman_common.notfound import ignoring
 from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.shell import shell_command
 from steersman_common.volumedata import claim_users
@@ -143,11 +144,8 @@ async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progre
         if pod.spec.node_name == node:
             continue
         if any(owner.controller for owner in pod.metadata.owner_references):
-            try:
+            with ignoring("NotFound", "Conflict"):
                 await client.delete(Pod, pod.name, pod.namespace, uid=pod.uid)
-            except ApiError as error:
-                if error.reason not in ("NotFound", "Conflict"):
-                    raise
         else:
             progress.warn(
                 f"the pod {pod.key} waits for the volume on {pod.spec.node_name}: delete it and create it again"

@@ -22,6 +22,7 @@ from steersman.types import Node
 from steersman_cli.volumes import replacement
 from steersman_cli.volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 from steersman_common import localvolumes as local
+from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 from steersman_common.trash import PERIOD, TrashedVolume
 from steersman_common.volumedata import DATA_ID, deletion_claim, is_provisioned
@@ -78,7 +79,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     if (volume.status, volume.claim) == ("Bound", f"{namespace}/{claim_name}"):
         return volume.document  # the command is repeated
     _check_unclaimed(volume, "Only orphaned and released volumes can be adopted")
-    claim = await get_or_none(client, CLAIMS, claim_name, namespace)
+    claim = await or_none(client.get(CLAIMS, claim_name, namespace))
     if claim is not None and claim["spec"].get("volumeName") and not _waits_for(claim, volume):
         raise VolumeError(
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
@@ -144,7 +145,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
         )
 
     async def gone() -> bool:
-        return await get_or_none(client, VOLUMES, name) is None
+        return await or_none(client.get(VOLUMES, name)) is None
 
     if not document["metadata"].get("deletionTimestamp"):
         await until(node_knows, f"{volume.node} has not taken over {name}")
@@ -155,7 +156,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
             name,
             {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}},
         )
-        await _delete_object(client, name)
+        await or_none(client.delete(VOLUMES, name))
     await until(gone, f"{volume.node} has not finished deleting {name}")
 
 
@@ -180,9 +181,9 @@ def _check_provisioned(volume: Volume) -> None:
 
 async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     """Build a PersistentVolume for an orphan, with the reclaim policy Retain."""
-    taken = await get_or_none(client, VOLUMES, orphan.name) is not None
+    taken = await or_none(client.get(VOLUMES, orphan.name)) is not None
     with suppress(ApiError):  # the user may not read the trash, and admission checks it again
-        taken = taken or await get_or_none(client, TrashedVolume.PLURAL, orphan.name) is not None
+        taken = taken or await or_none(client.get(TrashedVolume.PLURAL, orphan.name)) is not None
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: orphan.node,
@@ -281,24 +282,6 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
         "spec": {**old["spec"], "nodeAffinity": affinity(node)},
     }
     await replacement.replace(client, old, new)
-
-
-async def _delete_object(client: AsyncClient, name: str) -> None:
-    try:
-        await client.delete(VOLUMES, name)
-    except ApiError as error:
-        if error.reason != "NotFound":
-            raise
-
-
-async def get_or_none(client: AsyncClient, kind: str, name: str, namespace: str | None = None) -> Document | None:
-    try:
-        document: Document = await client.get(kind, name, namespace)
-    except ApiError as error:
-        if error.reason != "NotFound":
-            raise
-        return None
-    return document
 
 
 async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:

@@ -13,8 +13,9 @@ from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import Volume, list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, suggestion, until
+from steersman_cli.volumes.recovery import CLAIMS, VolumeError, matching, suggestion, until
 from steersman_common.durations import days_as_hours, parse_duration
+from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 from steersman_common.trash import (
     ERASING,
@@ -70,7 +71,7 @@ def select(volumes: Sequence[Volume], name: str, namespace: str) -> Volume:
 async def check_no_live_claim(client: AsyncClient, name: str, namespace: str) -> None:
     """Raises VolumeError if the name of a trashed volume's claim also means an existing claim."""
     prefix, _, claim = name.rpartition("/")
-    if await get_or_none(client, CLAIMS, claim, prefix or namespace) is not None:
+    if await or_none(client.get(CLAIMS, claim, prefix or namespace)) is not None:
         raise VolumeError(
             f'"{name}" is both an existing claim and a deleted claim. To erase the data of the deleted claim, specify '
             "its volume's name from `steer volume list`"
@@ -107,7 +108,7 @@ async def restore(
         client, volume.name, namespace or trashed.spec.namespace, None if namespace else trashed.spec.namespace_uid
     )
     key, spec = f"{target.name}/{claim_name}", trashed.spec.volume["spec"]
-    existing = await get_or_none(client, CLAIMS, claim_name, target.name)
+    existing = await or_none(client.get(CLAIMS, claim_name, target.name))
     if existing is not None and existing["spec"].get("volumeName") != volume.name:
         raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim, or delete that claim first")
     if existing is not None and "deletionTimestamp" in existing["metadata"]:
@@ -137,7 +138,7 @@ async def restore(
 
 async def target_namespace(client: AsyncClient, volume: str, name: str, uid: str | None) -> Namespace:
     """The namespace that gets a volume's data. It must have this UID, which is None if the user chose the namespace."""
-    if (document := await get_or_none(client, "namespaces", name)) is None:
+    if (document := await or_none(client.get("namespaces", name))) is None:
         raise VolumeError(
             f"the namespace {name} does not exist: run "
             f"`{shell_command('steer create namespace {}', name)}`, and repeat with `-n {name}`"
@@ -191,10 +192,6 @@ async def set_period(client: AsyncClient, period: str) -> None:
         period = in_hours if parse_duration(in_hours) else "0"
     except ValueError:
         raise VolumeError(f"--period must be a duration such as 3d, 12h or 30m, or 0, not {period!r}") from None
-    try:
-        await client.list(TrashedVolume)
-    except ApiError as error:
-        if error.reason != "NotFound":
-            raise
-        raise VolumeError("this cluster's version has no trash: upgrade the cluster first") from None
+    if await or_none(client.list(TrashedVolume)) is None:
+        raise VolumeError("this cluster's version has no trash: upgrade the cluster first")
     await client.patch(Namespace, SETTINGS_NAMESPACE, {"metadata": {"annotations": {PERIOD: period}}})

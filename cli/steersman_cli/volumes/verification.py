@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from steersman._document import Document
 from steersman.client import AsyncClient
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, get_or_none, until
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, until
 from steersman_common import volumedata
+from steersman_common.notfound import or_none
 
 
 async def claim_and_volume(client: AsyncClient, namespace: str, name: str) -> tuple[Document | None, Document | None]:
     """Read a claim and the PersistentVolume that it names. Raises ApiError."""
-    claim = await get_or_none(client, CLAIMS, name, namespace)
+    claim = await or_none(client.get(CLAIMS, name, namespace))
     volume_name = claim["spec"].get("volumeName") if claim else ""
-    return claim, await get_or_none(client, VOLUMES, volume_name) if volume_name else None
+    return claim, await or_none(client.get(VOLUMES, volume_name)) if volume_name else None
 
 
 async def claim_of(client: AsyncClient, volume: Document) -> Document | None:
     """Read the claim that a PersistentVolume is bound to. Raises ApiError."""
     reference = volume["spec"].get("claimRef")
-    claim = await get_or_none(client, CLAIMS, reference["name"], reference["namespace"]) if reference else None
+    claim = await or_none(client.get(CLAIMS, reference["name"], reference["namespace"])) if reference else None
     return claim if claim and volumedata.belongs_to(volume, claim) else None
 
 

@@ -29,6 +29,7 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.session import Session, label_of
 from steersman_cli.framework.units import duration_option
+from steersman_common.notfound import ignoring
 
 RBAC: Final = "rbac.authorization.k8s.io"
 MANAGED_BY: Final = {"app.kubernetes.io/managed-by": "steer-user"}  # the label of bindings that `revoke` deletes
@@ -253,12 +254,8 @@ async def _role_kind(client: AsyncClient, role: str, namespace: str) -> str:
     A missing role is an error, because a binding to it would silently grant nothing.
     """
     for kind in ("ClusterRole", "Role") if namespace else ("ClusterRole",):
-        try:
+        with ignoring("NotFound"):
             await client.get(f"{RBAC}/v1/{kind}", role, namespace if kind == "Role" else "")
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-        else:
             return kind
     raise click.ClickException(
         f'role "{role}" not found: use view, edit, admin, or another of `steer get clusterroles`'

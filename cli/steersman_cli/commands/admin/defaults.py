@@ -7,7 +7,6 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
@@ -20,6 +19,7 @@ from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
 from steersman_common.newdefaults import DEFAULTS, adoptable
+from steersman_common.notfound import ignoring
 from steersman_common.podsources import ALLOWED_SOURCES
 from steersman_common.shell import shell_command
 
@@ -171,11 +171,8 @@ async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, 
                 {"name": name, "description": default.description, "forecast": forecast, "adopted": name in adopt}
             )
     if foreign.DEFAULT_NAME in adopt:
-        try:
+        with ignoring("AlreadyExists"):
             await client.create(local_path_class())
-        except ApiError as error:
-            if error.reason != "AlreadyExists":
-                raise
     if annotations := {DEFAULTS[name].annotation: DEFAULTS[name].value for name in adopt}:
         await client.patch(Namespace, trash.SETTINGS_NAMESPACE, {"metadata": {"annotations": annotations}})
     return {"createdByVersion": created_by, "defaults": rows}

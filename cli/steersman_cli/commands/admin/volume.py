@@ -26,6 +26,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import BYTES
 from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
+from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TRASHED
 from steersman_common.volumedata import data_id
@@ -189,7 +190,7 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
         if problem := await trash.node_problem(client, selected):
             message = f"{problem}, so pods cannot use the data until that node is back"
-            if await recovery.get_or_none(client, "nodes", selected.node) is None:
+            if await or_none(client.get("nodes", selected.node)) is None:
                 raise recovery.VolumeError(f"the claim {key} was created, but {message}. See `steer volume list`")
             print_warnings([message])
         return selected, key

@@ -24,6 +24,7 @@ from steersman_common import foreign
 from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Difference, from_finding
 from steersman_common.foreign.findings import COREDNS
 from steersman_common.foreign.values import TRAEFIK_CONTROLLER
+from steersman_common.notfound import ignoring
 
 CONTROLLERS: Final = ("k8s.io/ingress-nginx", TRAEFIK_CONTROLLER)
 NGINX_CONFIG: Final = "ingress-nginx/ingress-nginx-controller"
@@ -98,12 +99,9 @@ def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_confi
 async def _from_cluster(client: AsyncClient, nginx_config: str) -> list[Manifest]:
     async def config_map(key: str) -> list[dict[str, Any]]:
         namespace, _, name = key.rpartition("/")
-        try:
+        with ignoring("NotFound"):
             return [{"kind": "ConfigMap", **await client.get("v1/ConfigMap", name, namespace)}]
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return []
+        return []
 
     documents = await config_map(nginx_config)
     for key in [key for main in documents for name in HEADER_KEYS if (key := (main.get("data") or {}).get(name))]:

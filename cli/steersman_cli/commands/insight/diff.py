@@ -26,6 +26,7 @@ from steersman_cli.framework.session import Session, Target, label_of, namespace
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import IGNORED, LAST_APPLIED, changes
 from steersman_common.durations import human_duration
+from steersman_common.notfound import ignoring
 from steersman_common.terminal import printable
 
 Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
@@ -177,11 +178,8 @@ async def _objects_at_revision(
     namespace = namespace_for(target.info, session, everywhere=everywhere)
     documents: list[Document] = []
     for name in target.names:
-        try:
+        with ignoring("NotFound"):
             documents.append(await client.get(target.key, name, namespace, revision=revision, timeout=session.timeout))
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
     if not target.names:
         listed = await client.list(target.key, namespace, labels=selector, revision=revision, timeout=session.timeout)
         documents += listed.items

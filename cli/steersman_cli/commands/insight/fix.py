@@ -21,6 +21,7 @@ from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
 from steersman_common import valuetraps
+from steersman_common.notfound import ignoring
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
@@ -151,11 +152,8 @@ async def _recreate(
 ) -> list[str]:
     """Replace a pod or a Job. A dry run comes first, so that nothing is deleted if admission refuses the new object."""
     target = patch.object
-    try:
+    with ignoring("AlreadyExists"):
         await client.create(patch.body, namespace=target.namespace, dry_run=True)
-    except ApiError as error:
-        if error.reason != "AlreadyExists":
-            raise
     revision = int(current["metadata"]["resourceVersion"])
     result = await client.delete(kind, target.name, target.namespace, propagation="Background", revision=revision)
     on_deleted()

@@ -32,6 +32,7 @@ from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option,
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
 from steersman_cli.framework.units import duration_option
 from steersman_common.durations import human_duration
+from steersman_common.notfound import ignoring
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
@@ -165,12 +166,8 @@ async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) 
         return await single_target(session, api, what)
     kinds = [info for info in await session.kinds(api) if "all" in info.categories and "get" in info.verbs]
     for info in sorted(kinds, key=lambda info: info.kind not in ("Deployment", "StatefulSet", "DaemonSet")):
-        try:
+        with ignoring("NotFound", "Forbidden"):
             await api.get(f"{info.api_version}/{info.kind}", what[0], session.namespace, timeout=session.timeout)
-        except ApiError as error:
-            if error.reason not in ("NotFound", "Forbidden"):
-                raise
-        else:
             return Target(info, (what[0],)), what[0]
     return await single_target(session, api, what)
 

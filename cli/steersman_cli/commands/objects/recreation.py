@@ -25,6 +25,7 @@ from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.volumes.recovery import CLAIMS
 from steersman_common import savedobjects
+from steersman_common.notfound import ignoring
 from steersman_common.references import claim_names
 from steersman_common.savedobjects import core_kind, display_name
 
@@ -87,12 +88,9 @@ class Recreation:
         return await run_all((f'error when creating "{i.manifest.source}"', self._write(i)) for i in items) or failed
 
     async def _item(self, manifest: Manifest, target: Target, namespace: str) -> _Item:
-        try:
+        with ignoring("NotFound", "Forbidden"):
             return _Item(manifest, target, namespace, await self.client.get(target.key, manifest.name, namespace))
-        except ApiError as error:
-            if error.reason not in ("NotFound", "Forbidden"):
-                raise
-            return _Item(manifest, target, namespace, {})
+        return _Item(manifest, target, namespace, {})
 
     async def _check(self, item: _Item, deleted: Sequence[_Item]) -> None:
         dry_run = replace(self.flags, dry_run="server")
@@ -115,11 +113,8 @@ class Recreation:
         if item.old:
             result = await self.client.delete(item.target.key, item.manifest.name, item.namespace, dry_run=True)
             print_warnings(result.warnings if self.flags.dry_run != "none" else ())
-            try:
+            with ignoring("Forbidden"):  # replacing an object needs no access to claims and pods
                 await self._check_claims(item, deleted)
-            except ApiError as error:
-                if error.reason != "Forbidden":  # replacing an object needs no access to claims and pods
-                    raise
 
     async def _check_claims(self, item: _Item, deleted: Sequence[_Item]) -> None:
         """Refuse to delete claims that the user did not list, or a claim whose deletion would wait for a pod."""

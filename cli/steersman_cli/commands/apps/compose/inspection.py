@@ -10,7 +10,6 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.config import ConfigError
-from steersman.errors import ApiError
 from steersman_cli.commands.apps.compose.invocation import Invocation, converted
 from steersman_cli.compose import _states
 from steersman_cli.compose.convert import PROJECT, SERVICE
@@ -24,6 +23,7 @@ from steersman_cli.framework.output import (
     print_rows,
 )
 from steersman_cli.framework.yamltext import yaml_text
+from steersman_common.notfound import ignoring
 
 listing_format_option = click.option(
     "-o",
@@ -178,12 +178,9 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
         return rows
 
     async def work(client: AsyncClient) -> list[dict[str, str]]:
-        try:
+        with ignoring("Forbidden"):
             return await projects_in(client, session.namespace if session.explicit_namespace else "")
-        except ApiError as error:
-            if error.reason != "Forbidden":
-                raise
-            return await projects_in(client, session.namespace)
+        return await projects_in(client, session.namespace)
 
     rows = session.run(work)
     if output in DATA_FORMATS:

@@ -17,8 +17,9 @@ from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
 from steersman_cli.volumes import trash
 from steersman_cli.volumes.listing import Volume, list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, get_or_none
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.localvolumes import DATA_MISSING
+from steersman_common.notfound import or_none
 from steersman_common.savedobjects import core_kind
 from steersman_common.trash import RESTORED_CLAIM
 from steersman_common.volumedata import belongs_to, data_id
@@ -60,7 +61,7 @@ async def _whereabouts(client: AsyncClient, namespace: str, name: str) -> str:
 async def _trashed_data(client: AsyncClient, revision: Release, namespace: str, name: str) -> Volume | None:
     """Return the last data of the first claim that was deleted after a revision. Later claims are replacements."""
     record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
-    secret = await get_or_none(client, "secrets", record, revision["namespace"])  # has the cluster's time
+    secret = await or_none(client.get("secrets", record, revision["namespace"]))  # has the cluster's time
     deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
     by_claim = {
         volume.trashed.spec.volume["spec"]["claimRef"].get("uid"): volume
@@ -115,7 +116,7 @@ async def restore_claims(
     for manifest in _claims_of(objects, ownership):
         name, namespace = manifest["metadata"]["name"], manifest["metadata"].get("namespace") or revision["namespace"]
         try:
-            claim = await get_or_none(client, CLAIMS, name, namespace)
+            claim = await or_none(client.get(CLAIMS, name, namespace))
             earlier = await _trashed_data(client, revision, namespace, name)
         except ApiError as error:
             if error.reason != "Forbidden":  # deploying a StatefulSet needs no access to claims
