@@ -7,10 +7,10 @@ import math
 import re
 import shlex
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 import msgspec
@@ -44,8 +44,6 @@ from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.transfer import format_size
 from steersman_common.shell import shell_command
 
-Command = TypeVar("Command", bound=Callable[..., None])
-
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
 DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
 CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
@@ -53,29 +51,28 @@ CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
 _backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
 
 
-def repository_options(command: Command) -> Command:
-    """Add the flags that `open_repository` takes, and --output."""
-    return option_group(
-        click.option(
-            "--repo",
-            envvar="RESTIC_REPOSITORY",
-            default="",
-            help="Directory, sftp:USER@HOST:/PATH or s3:https://HOST/BUCKET.  [env: RESTIC_REPOSITORY]",
-        ),
-        click.option(
-            "--password-file",
-            type=click.Path(path_type=Path, exists=True, dir_okay=False),
-            help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
-        ),
-        click.option(
-            "--restic-flag",
-            "restic_flags",
-            multiple=True,
-            metavar="FLAG",
-            help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
-        ),
-        format_option,
-    )(command)
+# Add the flags that `open_repository` takes, and --output.
+repository_options = option_group(
+    click.option(
+        "--repo",
+        envvar="RESTIC_REPOSITORY",
+        default="",
+        help="Directory, sftp:USER@HOST:/PATH or s3:https://HOST/BUCKET.  [env: RESTIC_REPOSITORY]",
+    ),
+    click.option(
+        "--password-file",
+        type=click.Path(path_type=Path, exists=True, dir_okay=False),
+        help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
+    ),
+    click.option(
+        "--restic-flag",
+        "restic_flags",
+        multiple=True,
+        metavar="FLAG",
+        help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
+    ),
+    format_option,
+)
 
 
 @contextmanager

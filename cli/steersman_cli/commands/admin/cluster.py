@@ -42,6 +42,10 @@ SECTIONS = {
 @click.group(
     cls=ExtensibleGroup,
     sections=SECTIONS,
+    commands=[
+        *(members.members, members.add, members.promote, members.remove, members.transfer_leader, defaults),
+        *(pod_range, enable_ipv6, snapshots.snapshot, snapshots.recover, encryption, rotate_encryption, ca),
+    ],
     extensions="steersman.commands.cluster",
     server_commands=(
         *("init", "join", "upgrade", "uninstall", "reconnect", "restore"),
@@ -105,26 +109,6 @@ def _document(answer: pb.ClusterStatus) -> dict[str, Any]:
         "kubernetesVersion": answer.kubernetes_version,
         "members": [members.member_document(member) for member in answer.members],
     }
-
-
-for _command in (
-    members.members,
-    members.add,
-    members.promote,
-    members.remove,
-    members.transfer_leader,
-    snapshots.snapshot,
-    snapshots.recover,
-):
-    cluster.add_command(_command)
-
-
-cluster.add_command(ca)
-cluster.add_command(defaults)
-cluster.add_command(pod_range)
-cluster.add_command(enable_ipv6)
-cluster.add_command(encryption)
-cluster.add_command(rotate_encryption)
 
 
 @click.group()

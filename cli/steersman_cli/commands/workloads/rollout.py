@@ -17,6 +17,7 @@ from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, selec
 from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.commands.workloads.rollout_history import revisions, roll_back
 from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import print_line, print_rows
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
@@ -44,6 +45,7 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
     """
 
     def decorate(make_step: Callable[..., Step]) -> click.Command:
+        @option_group(*options)
         @click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
         @selection_options
         @click.pass_obj
@@ -67,8 +69,6 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
 
             return session.run(work)
 
-        for option in reversed(options):
-            run = option(run)
         return rollout.command(name, help=make_step.__doc__)(run)
 
     return decorate

@@ -25,6 +25,7 @@ from steersman_cli.compose import _oneoff, _transfer
 from steersman_cli.compose._states import Container
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
 from steersman_common.shell import shell_command
@@ -36,21 +37,18 @@ _PORT: Final = re.compile(
 )
 
 
-def _process_options(command: Any) -> Any:
-    """The options that `exec` and `run` share."""
-    for option in (
-        click.option("-w", "--workdir", default="", help="Working directory of the command."),
-        click.option("-e", "--env", multiple=True, metavar="NAME[=VALUE]", help="Set a variable. Can be repeated."),
-        click.option(
-            "-t", "--tty", is_flag=True, expose_value=False, help="Allocate a TTY. This is the default in a terminal."
-        ),
-        click.option(
-            "-i", "--interactive/--no-interactive", default=True, help="Pass standard input on. This is the default."
-        ),
-        click.option("-T", "--no-tty", "--no-TTY", "no_tty", is_flag=True, help="Do not allocate a TTY."),
-    ):
-        command = option(command)
-    return command
+# The options that `exec` and `run` share.
+_process_options = option_group(
+    click.option("-T", "--no-tty", "--no-TTY", "no_tty", is_flag=True, help="Do not allocate a TTY."),
+    click.option(
+        "-i", "--interactive/--no-interactive", default=True, help="Pass standard input on. This is the default."
+    ),
+    click.option(
+        "-t", "--tty", is_flag=True, expose_value=False, help="Allocate a TTY. This is the default in a terminal."
+    ),
+    click.option("-e", "--env", multiple=True, metavar="NAME[=VALUE]", help="Set a variable. Can be repeated."),
+    click.option("-w", "--workdir", default="", help="Working directory of the command."),
+)
 
 
 def _environment(settings: Sequence[str]) -> dict[str, str | None]:

@@ -13,7 +13,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.generators import AsyncBuilder, generator, meta
 from steersman_cli.commands.objects.writes import send_write
 from steersman_cli.formats.documents import output_option, print_documents
-from steersman_cli.framework.options import F, list_option, parse_pairs
+from steersman_cli.framework.options import list_option, option_group, parse_pairs
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 
@@ -175,19 +175,16 @@ def clusterrole(
     return ask
 
 
-def subjects_options(function: F) -> F:
-    for option in (
-        click.option(
-            "--serviceaccount",
-            "accounts",
-            multiple=True,
-            help="Service account to bind to the role, as NAMESPACE:NAME. Can be repeated.",
-        ),
-        click.option("--group", "groups", multiple=True, help="Group to bind to the role. Can be repeated."),
-        click.option("--user", "users", multiple=True, help="User to bind to the role. Can be repeated."),
-    ):
-        function = option(function)
-    return function
+subjects_options = option_group(
+    click.option("--user", "users", multiple=True, help="User to bind to the role. Can be repeated."),
+    click.option("--group", "groups", multiple=True, help="Group to bind to the role. Can be repeated."),
+    click.option(
+        "--serviceaccount",
+        "accounts",
+        multiple=True,
+        help="Service account to bind to the role, as NAMESPACE:NAME. Can be repeated.",
+    ),
+)
 
 
 def subjects(users: tuple[str, ...], groups: tuple[str, ...], accounts: tuple[str, ...]) -> list[Document]:

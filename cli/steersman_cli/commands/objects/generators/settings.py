@@ -17,7 +17,7 @@ import click
 from steersman.manifests import Document
 from steersman.texts import decoded
 from steersman_cli.commands.objects.generators import generator, meta
-from steersman_cli.framework.options import F, list_option
+from steersman_cli.framework.options import list_option, option_group
 from steersman_cli.framework.output import print_warnings
 from steersman_common.gojson import go_json
 
@@ -114,23 +114,20 @@ def _collect_data(
     return data
 
 
-def _data_options(function: F) -> F:
-    for option in (
-        click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name."),
-        list_option("--from-env-file", "environments", text="File with KEY=VALUE lines."),
-        list_option(
-            "--from-file", "files", text="File or directory to add, as [KEY=]PATH. The default key is the file name."
-        ),
-        click.option(
-            "--from-literal",
-            "literals",
-            multiple=True,
-            metavar="KEY=VALUE",
-            help="Key and literal value to add. Can be repeated.",
-        ),
-    ):
-        function = option(function)
-    return function
+_data_options = option_group(
+    click.option(
+        "--from-literal",
+        "literals",
+        multiple=True,
+        metavar="KEY=VALUE",
+        help="Key and literal value to add. Can be repeated.",
+    ),
+    list_option(
+        "--from-file", "files", text="File or directory to add, as [KEY=]PATH. The default key is the file name."
+    ),
+    list_option("--from-env-file", "environments", text="File with KEY=VALUE lines."),
+    click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name."),
+)
 
 
 def hashed(document: Document, **content: Any) -> Document:
