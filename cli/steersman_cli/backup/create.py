@@ -164,9 +164,7 @@ class Creator:
                 if isinstance(error, transfer.NoDataError) and volume_state(volume.document) == State.EMPTY:
                     manifest.skipped.append(Omission(subject, NO_DATA_YET))
                 else:
-                    manifest.failed.append(
-                        Omission(subject, error.message if isinstance(error, ApiError) else str(error) or repr(error))
-                    )
+                    manifest.failed.append(Omission(subject, str(error) or repr(error)))
         finally:
             if hooks is not None:
                 for warning in hooks.warnings:

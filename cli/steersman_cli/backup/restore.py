@@ -106,7 +106,7 @@ class Restorer:
         except DataExistsError:
             self._outcome.unchanged.append(f"data of {what}")
         except (ApiError, BackupError, VolumeError, OSError) as error:
-            self._outcome.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
+            self._outcome.failed.append(Omission(what, str(error)))
 
     def _restore_images(self, target: Callable[[Reference], Reference | None]) -> None:
         with self._attempt("the images"):
@@ -161,7 +161,7 @@ class Restorer:
                 hold = len(pairs) + len(first) > 1
                 await stack.enter_async_context(volumes.prepared(pairs, hold=hold))
             except (ApiError, BackupError, VolumeError, OSError) as error:
-                reason = f"{error.message if isinstance(error, ApiError) else error}. No data was replaced"
+                reason = f"{error}. No data was replaced"
                 reason += ". To restore these claims one by one, use --claim" if len(targets) > 1 else ""
                 self._outcome.failed.append(Omission(subject, reason))
                 return False

@@ -92,7 +92,7 @@ def main() -> None:
         if request.action == "backup":
             _back_up(request, job.status, restic, reporter, result)
     except (ApiError, BackupError, VolumeError, OSError, ValueError) as error:
-        result.error = error.message if isinstance(error, ApiError) else str(error)
+        result.error = str(error)
     except KeyboardInterrupt:
         result.error = "the backup process was told to stop"
     finally:

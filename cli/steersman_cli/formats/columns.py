@@ -26,7 +26,7 @@ def table_of(columns: str, documents: Iterable[Document], *, headers: bool = Tru
         if not colon:
             raise click.ClickException(f"unexpected custom-columns spec: {column}, expected <header>:<json-path-expr>")
         titles.append(title)
-        paths.append(_path(path))
+        paths.append(relaxed(path))
     rows = [[",".join(map(_cell, _values(path, document))) or "<none>" for path in paths] for document in documents]
     return [titles, *rows] if headers else rows
 
@@ -37,19 +37,12 @@ def sorted_by(documents: Sequence[Document], path: str, *, required: bool = True
     Raises:
         click.ClickException: the path is invalid, or the field is `required` and no document has it.
     """
-    parsed = _path(path)
+    parsed = relaxed(path)
     keys = {id(document): next(iter(_values(parsed, document)), None) for document in documents}
     if required and documents and all(key is None for key in keys.values()):
         expression = "{" + ("" if path.startswith(("{", ".")) else ".") + path.strip("{}") + "}"
         raise click.ClickException(f'couldn\'t find any field with path "{expression}" in the list of objects')
     return sorted(documents, key=cmp_to_key(lambda a, b: _compare(keys[id(a)], keys[id(b)])))
-
-
-def _path(text: str) -> Template:
-    try:
-        return relaxed(text)
-    except JsonPathError as error:
-        raise click.ClickException(str(error)) from None
 
 
 def _values(path: Template, document: Document) -> list[Any]:

@@ -44,7 +44,7 @@ def _about(document: Document) -> Iterator[None]:
     try:
         yield
     except (ApiError, BackupError, MigrationError, VolumeError) as error:
-        raise MigrationError(f"{title(document)}: {error.message if isinstance(error, ApiError) else error}") from None
+        raise MigrationError(f"{title(document)}: {error}") from None
 
 
 class Migrator:

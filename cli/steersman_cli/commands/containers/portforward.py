@@ -66,10 +66,7 @@ def _pair(text: str, pod: Pod, service: Service | None) -> tuple[int, int]:
     """Parse `8080:80`, `80`, `:80` or `8080:http` into the local port and the pod's port."""
     local, colon, remote = text.partition(":")
     remote = remote if colon else local
-    try:
-        number = pod_port(remote, pod, service)
-    except ValueError as error:
-        raise click.ClickException(str(error)) from None
+    number = pod_port(remote, pod, service)
     if not colon:  # a number is also the local port, and a named port uses the pod's number
         return (int(remote) if remote.isdecimal() else number), number
     if local and not (local.isascii() and local.isdecimal() and int(local) < 65536):

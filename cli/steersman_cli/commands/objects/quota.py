@@ -26,10 +26,7 @@ def quota(session: Session, name: str, hard: str, write_flags: WriteOptions) -> 
     Examples:
       steer set quota team --hard pods=10
     """
-    try:
-        amounts = {resource: quantity.canonical(amount) for resource, amount in parse_pairs(hard).items()}
-    except ValueError as error:
-        raise click.ClickException(str(error)) from error
+    amounts = {resource: quantity.canonical(amount) for resource, amount in parse_pairs(hard).items()}
 
     async def work(client: AsyncClient) -> None:
         request = client.patch_request("v1/ResourceQuota", name, {"spec": {"hard": amounts}}, session.namespace)

@@ -183,13 +183,10 @@ def resources(
         raise click.ClickException(
             "you must specify an update to requests or limits (in the form of --requests/--limits)"
         )
-    try:
-        amounts = {
-            field: {resource: quantity.canonical(amount) for resource, amount in parse_pairs(text).items()}
-            for field, text in (("limits", limits), ("requests", requests))
-        }
-    except ValueError as error:
-        raise click.ClickException(str(error)) from error
+    amounts = {
+        field: {resource: quantity.canonical(amount) for resource, amount in parse_pairs(text).items()}
+        for field, text in (("limits", limits), ("requests", requests))
+    }
 
     async def change(_client: AsyncClient, document: Document) -> None:
         matching = containers(document, pattern)

@@ -34,10 +34,7 @@ def condition_of(text: str) -> Callable[[Document], bool]:
         path = path + "}" if has_expected else path
         if not has_expected and not rest.startswith("{"):
             path, has_expected, value = rest.partition("=")
-        try:
-            json_path = relaxed(path)
-        except JsonPathError as error:
-            raise click.ClickException(str(error)) from error
+        json_path = relaxed(path)
         value = value.strip("'\"")
 
         def has_value(document: Document) -> bool:

@@ -36,10 +36,7 @@ def quota(name: str, hard: str, scopes: tuple[str, ...]) -> Document:
         resource, equals, amount = pair.partition("=")
         if not equals:
             raise click.ClickException(f"Invalid argument syntax {pair}, expected <resource>=<value>")
-        try:
-            spec.setdefault("hard", {})[resource] = quantity.canonical(amount)
-        except ValueError as error:
-            raise click.ClickException(str(error)) from error
+        spec.setdefault("hard", {})[resource] = quantity.canonical(amount)
     if scopes:
         spec["scopes"] = list(scopes)
     return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": meta(name), "spec": spec, "status": {}}
