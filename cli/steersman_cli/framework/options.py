@@ -57,12 +57,12 @@ def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:
     return click.option(*names, multiple=True, callback=split, help=text, **options)
 
 
-def parse_pairs(text: str, expected: str = "string=string") -> dict[str, str]:
+def parse_pairs(text: str) -> dict[str, str]:
     """Parse `a=b,c=d` into a mapping. Raises click.ClickException."""
     pairs = {}
     for pair in filter(None, text.split(",")):
         key, equals, value = pair.partition("=")
         if not equals:
-            raise click.ClickException(f"malformed pair {pair!r}, expect {expected}")
+            raise click.ClickException(f"malformed pair {pair!r}, expect string=string")
         pairs[key] = value
     return pairs

@@ -53,11 +53,6 @@ else:
         return os.read(descriptor, size)
 
 
-async def _send_input(duplex: Duplex) -> None:
-    """Forward standard input until EOF."""
-    await send_input(lambda: _read_input(FRAME_BYTES), duplex.send)
-
-
 async def _send_sizes(duplex: Duplex) -> None:
     """Send the terminal's size now and whenever it changes."""
     resized = asyncio.Event()
@@ -86,7 +81,7 @@ async def run_stream(duplex: Duplex, *, stdin: bool, terminal: bool) -> int:
             if on_terminal:
                 senders.append(asyncio.create_task(_send_sizes(duplex)))
             if stdin:
-                senders.append(asyncio.create_task(_send_input(duplex)))
+                senders.append(asyncio.create_task(send_input(lambda: _read_input(FRAME_BYTES), duplex.send)))
             while (frame := await duplex.receive()) is not None:
                 match frame.WhichOneof("frame"):
                     case "stdout":

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -250,29 +250,6 @@ class EventRecorder:
                 await self.flush()
             except Exception:
                 log.exception("failed to write events")
-
-
-@dataclass(slots=True)
-class MemoryRecorder:
-    """Keeps events in a list: for tests and the simulator."""
-
-    events: list[tuple[ObjectReference, str, str, str]]
-
-    def record(
-        self,
-        about: ObjectReference,
-        kind: str,
-        reason: str,
-        message: str,
-        *,
-        cause: int = 0,  # noqa: ARG002
-        annotations: Mapping[str, str] | None = None,  # noqa: ARG002
-    ) -> None:
-        self.events.append((about, kind, reason, message))
-
-    def reasons(self) -> Sequence[str]:
-        """The reasons recorded, in order."""
-        return [reason for _, _, reason, _ in self.events]
 
 
 def _lru_get(cache: OrderedDict[Any, Any], key: Any) -> Any:

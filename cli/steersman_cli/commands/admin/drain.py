@@ -118,45 +118,28 @@ def drain(session: Session, /, names: tuple[str, ...], selector: str, **options:
 
 
 async def drain_node(
-    client: AsyncClient,
-    name: str,
-    *,
-    ignore_daemonsets: bool = True,
-    force: bool = True,
-    delete_emptydir_data: bool = True,
-    pod_selector: str = "",
-    grace_period: int = -1,
-    timeout: float = 0.0,
+    client: AsyncClient, name: str, *, force: bool = True, delete_emptydir_data: bool = True, timeout: float = 0.0
 ) -> None:
     """Cordon a node and evict its pods. The defaults suit removing the node: only DaemonSet pods stay.
 
-    Both times are in seconds. A `grace_period` of -1 uses each pod's own. A `timeout` of 0 means no limit.
+    `timeout` is in seconds, and 0 means no limit.
 
     Raises:
         click.ClickException: some pods may not be evicted, or the timeout passed. The node stays cordoned.
     """
     await _set_unschedulable(client, name, unschedulable=True)
-    await _evict_all(
-        client,
-        name,
-        ignore_daemonsets=ignore_daemonsets,
-        force=force,
-        delete_emptydir_data=delete_emptydir_data,
-        pod_selector=pod_selector,
-        grace_period=grace_period,
-        timeout=timeout,
-    )
+    await _evict_all(client, name, force=force, delete_emptydir_data=delete_emptydir_data, timeout=timeout)
 
 
 async def _evict_all(
     client: AsyncClient,
     name: str,
     *,
-    ignore_daemonsets: bool,
+    ignore_daemonsets: bool = True,
     force: bool,
     delete_emptydir_data: bool,
-    pod_selector: str,
-    grace_period: int,
+    pod_selector: str = "",
+    grace_period: int = -1,
     timeout: float,
     dry_run: str = "none",
 ) -> None:

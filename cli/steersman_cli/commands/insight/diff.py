@@ -285,14 +285,12 @@ def history(
     if not what:
         return _print_recent_changes(session, limit, output, headers=not no_headers)
 
-    async def work(client: AsyncClient) -> tuple[Target, pb.HistoryResponse]:
+    async def work(client: AsyncClient) -> pb.HistoryResponse:
         target, name = await single_target(session, client, what)
         namespace = namespace_for(target.info, session)
-        return target, await client.history(
-            target.key, name, namespace, limit=0 if show else limit, timeout=session.timeout
-        )
+        return await client.history(target.key, name, namespace, limit=0 if show else limit, timeout=session.timeout)
 
-    _, answer = session.run(work)
+    answer = session.run(work)
     if show:
         print_documents([_object_at_revision(answer, show)], "json" if output == "json" else "yaml", single=True)
     elif output in DATA_FORMATS:

@@ -11,7 +11,7 @@ from typing import Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock
+from steersman.clock import SystemClock, parse_time
 from steersman.traces import Span, Trace
 from steersman_cli.commands.insight.changes import change_named
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data
@@ -58,7 +58,7 @@ def trace(session: Session, what: tuple[str, ...], output: str) -> int:
 
 def waterfall(timeline: Trace, now: dt.datetime, width: int = DEFAULT_WIDTH) -> Iterator[str]:
     """Render a trace as a waterfall chart, with one line for each span."""
-    started_at, total_s = _time(timeline.span.start), max(timeline.seconds, 0.001)
+    started_at, total_s = parse_time(timeline.span.start), max(timeline.seconds, 0.001)
     state = "until everything was ready" if timeline.done else "so far, not yet ready"
     if not timeline.span.spans:
         yield f"{printable(timeline.span.name)} (revision {timeline.revision}): no containers had to be started"
@@ -72,13 +72,13 @@ def waterfall(timeline: Trace, now: dt.datetime, width: int = DEFAULT_WIDTH) -> 
     name_width = min(max(map(len, names), default=0), max_name_width)
     bar_width = max(width - name_width - 12, MIN_BAR_WIDTH)
     for name, (_, span) in zip(names, rows, strict=True):
-        ended = _time(span.end) if span.end else now
-        start = min(max((_time(span.start) - started_at).total_seconds() / total_s, 0.0), 1.0)
-        fraction = min(max((ended - _time(span.start)).total_seconds() / total_s, 0.0), 1.0 - start)
+        ended = parse_time(span.end) if span.end else now
+        start = min(max((parse_time(span.start) - started_at).total_seconds() / total_s, 0.0), 1.0)
+        fraction = min(max((ended - parse_time(span.start)).total_seconds() / total_s, 0.0), 1.0 - start)
         left = min(int(start * bar_width), bar_width - 1)
         length = min(max(round(fraction * bar_width), 1), bar_width - left)
         bar = click.style("█" * length, fg=COLOURS.get(span.kind))
-        duration = seconds((ended - _time(span.start)).total_seconds()) + ("" if span.end else " …")
+        duration = seconds((ended - parse_time(span.start)).total_seconds()) + ("" if span.end else " …")
         label = name if len(name) <= name_width else f"{name[: name_width - 1]}…"
         yield f"{label.ljust(name_width)}  {' ' * left}{bar}{' ' * (bar_width - left - length)} {duration}"
     if timeline.shares and timeline.done:  # the shares omit unfinished steps
@@ -91,10 +91,6 @@ def _rows(spans: tuple[Span, ...], depth: int) -> Iterator[tuple[int, Span]]:
     for span in spans:
         yield depth, span
         yield from _rows(span.spans, depth + 1)
-
-
-def _time(text: str) -> dt.datetime:
-    return dt.datetime.fromisoformat(text)
 
 
 def seconds(value: float) -> str:

@@ -56,8 +56,6 @@ def service_of(
 def selector_of(document: Document) -> dict[str, str]:
     """Return the labels that select an object's pods. Raises click.ClickException."""
     kind, spec = document["kind"], document.get("spec") or {}
-    if kind not in KINDS:
-        raise click.ClickException(f"cannot expose a {kind}")
     if kind == "Pod":
         labels = document["metadata"].get("labels")
         if not labels:

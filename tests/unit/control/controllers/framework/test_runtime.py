@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from control.controllers.framework.controller import Controller
 from control.controllers.framework.runtime import ControllerRuntime
 from steersman import ApiError, AsyncClient
-from steersman._reconciliation.events import MemoryRecorder
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, RecordEvent, Result
 from steersman.clock import ManualClock
 from steersman.types.core import ObjectReference
@@ -85,7 +85,7 @@ def pods(count: int) -> Result:
 
 @pytest.fixture
 def parts() -> Any:
-    answers, shown, recorder, clock = Answers(), Shown(), MemoryRecorder([]), ManualClock()
+    answers, shown, recorder, clock = Answers(), Shown(), Mock(), ManualClock()
 
     def build(*results: Result) -> Any:
         controller = Scripted(*results)
@@ -105,7 +105,7 @@ async def test_a_round_is_one_batch_that_carries_its_cause(parts: Any) -> None:
         (7, "scripted-controller")
     }
     assert shown.waited == [103], "the cache must show the last write before the next decision"
-    assert next(message for *_, message in recorder.events) == "Created pod: made-101"
+    assert recorder.record.call_args_list[0].args[3] == "Created pod: made-101"
     assert not await runtime.round()
 
 
@@ -144,7 +144,7 @@ async def test_a_refusal_reaches_the_next_decision_and_is_dropped_after_success(
     runtime, controller, answers, _, recorder, clock = parts(pods(1), pods(1), Result())
     answers.refuse["create"] = ApiError("Forbidden", "exceeded quota")
     await runtime.round()
-    assert recorder.events[-1][2:] == ("FailedCreate", "Error creating: exceeded quota")
+    assert recorder.record.call_args.args[2:] == ("FailedCreate", "Error creating: exceeded quota")
     answers.refuse.clear()
     clock.advance(1)
     await runtime.round()
@@ -160,7 +160,7 @@ async def test_conflicts_are_retried_without_a_word(parts: Any) -> None:
     clock.advance(1)
     await runtime.round()
     assert controller.failures == [None, None]
-    assert recorder.reasons() == ["SuccessfulCreate"]
+    assert [call.args[2] for call in recorder.record.call_args_list] == ["SuccessfulCreate"]
 
 
 async def test_what_is_gone_already_counts_as_deleted(parts: Any) -> None:
@@ -226,7 +226,7 @@ class Patient(Scripted):
 
 async def test_a_controller_that_observes_concurrently_observes_side_by_side() -> None:
     controller = Patient(3)
-    runtime: Any = ControllerRuntime(controller, AsyncClient(Answers()), {}, MemoryRecorder([]), ManualClock())
+    runtime: Any = ControllerRuntime(controller, AsyncClient(Answers()), {}, Mock(), ManualClock())
     runtime.start()
     async with asyncio.timeout(PATIENCE_S):
         assert await runtime.round()
