@@ -18,7 +18,8 @@ def table_of(columns: str, documents: Iterable[Document], *, headers: bool = Tru
     """Build a row for each document, with a cell for each `HEADER:PATH`. Several values are joined with commas.
 
     Raises:
-        click.ClickException: a column or its path is invalid.
+        click.ClickException: a column is invalid.
+        JsonPathError: a path is invalid.
     """
     titles, paths = [], []
     for column in re.split(r",(?![^\[]*\])", columns):  # a comma in brackets belongs to the path
@@ -35,7 +36,8 @@ def sorted_by(documents: Sequence[Document], path: str, *, required: bool = True
     """The documents sorted by a path: numbers and quantities by size, strings in natural order, missing values first.
 
     Raises:
-        click.ClickException: the path is invalid, or the field is `required` and no document has it.
+        click.ClickException: the field is `required` and no document has it.
+        JsonPathError: the path is invalid.
     """
     parsed = relaxed(path)
     keys = {id(document): next(iter(_values(parsed, document)), None) for document in documents}

@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import click
 
@@ -48,6 +48,10 @@ class Session:
                 return await work(client)
 
         return asyncio.run(with_client())
+
+    def call(self, service: str, method: str, request: Any) -> Any:
+        """Make one gRPC call, and return its response."""
+        return self.run(lambda client: client.transport.unary(service, method, request, timeout=self.timeout))
 
     def registry_config(self) -> configuration.ClusterConfig:
         """The configuration for the cluster's image registry, with the identity of --as. Raises ConfigError."""

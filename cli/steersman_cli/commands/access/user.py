@@ -22,7 +22,7 @@ from steersman_cli.framework.output import (
     DATA_FORMATS,
     format_option,
     print_data,
-    print_line,
+    print_outcome,
     print_rows,
     print_warnings,
     yaml_option,
@@ -213,13 +213,10 @@ def revoke(session: Session, name: str, only: Path | None, keep: Path | None, ou
 
     deleted, warnings = session.run(work)
     print_warnings(warnings)
-    if output in DATA_FORMATS:
-        scope = "certificate" if only else "otherCertificates" if keep else "user"
-        print_data(output, {"name": name, "revoked": scope, "deletedBindings": deleted})
-        return
-    print_line(f"user/{name}{' certificate' if only else ' other certificates' if keep else ''} revoked")
-    for label in deleted:
-        print_line(f"{label} deleted")
+    scope = "certificate" if only else "otherCertificates" if keep else "user"
+    text = f"user/{name}{' certificate' if only else ' other certificates' if keep else ''} revoked"
+    document = {"name": name, "revoked": scope, "deletedBindings": deleted}
+    print_outcome(output, document, text, *(f"{label} deleted" for label in deleted))
 
 
 def _certificate_in(path: Path) -> bytes:

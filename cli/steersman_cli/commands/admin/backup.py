@@ -51,7 +51,7 @@ CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
 _backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
 
 
-# Add the flags that `open_repository` takes, and --output.
+# The flags that `open_repository` takes, and --output.
 repository_options = option_group(
     click.option(
         "--repo",
@@ -177,13 +177,9 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
             lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
         )
     _warn_of_gaps(manifest)
-    if output in DATA_FORMATS:
-        print_data(output, {**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added})
-    else:
-        contents = (
-            f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"
-        )
-        print_line(f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})")
+    contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"
+    text = f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})"
+    print_outcome(output, {**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added}, text)
     _fail_with(manifest.failed, "failed")
 
 

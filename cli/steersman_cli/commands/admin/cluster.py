@@ -189,13 +189,7 @@ def list_tokens(session: Session, output: str) -> None:
     Examples:
       steer token list
     """
-
-    async def work(client: AsyncClient) -> Any:
-        return await client.transport.unary(
-            "Cluster", "ListJoinTokens", pb.ListJoinTokensRequest(), timeout=session.timeout
-        )
-
-    entries = session.run(work).tokens
+    entries = session.call("Cluster", "ListJoinTokens", pb.ListJoinTokensRequest()).tokens
     if output in DATA_FORMATS:
         tokens = [
             {
@@ -234,13 +228,8 @@ def revoke(session: Session, id_: str, output: str) -> None:
     Examples:
       steer token revoke abc123
     """
-
-    async def work(client: AsyncClient) -> Any:
-        request = pb.RevokeJoinTokenRequest(id=id_.partition(".")[0])
-        return await client.transport.unary("Cluster", "RevokeJoinToken", request, timeout=session.timeout)
-
-    session.run(work)
     identity = id_.partition(".")[0]
+    session.call("Cluster", "RevokeJoinToken", pb.RevokeJoinTokenRequest(id=identity))
     print_outcome(output, {"id": identity, "revoked": True}, f"token/{identity} revoked")
 
 

@@ -184,12 +184,12 @@ def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], l
             to_evict.append(pod)
             continue
         if owner is not None and owner.kind == "DaemonSet":
-            daemons.append(f"{pod.namespace}/{pod.name}")
+            daemons.append(pod.key)
             continue
         if owner is None:
-            unmanaged.append(f"{pod.namespace}/{pod.name}")
+            unmanaged.append(pod.key)
         if any(volume.empty_dir is not None for volume in pod.spec.volumes):
-            with_local_data.append(f"{pod.namespace}/{pod.name}")
+            with_local_data.append(pod.key)
         to_evict.append(pod)
     return to_evict, daemons, unmanaged, with_local_data
 

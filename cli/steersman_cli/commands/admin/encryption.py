@@ -26,12 +26,7 @@ def encryption(session: Session, output: str) -> None:
     Examples:
       steer cluster encryption
     """
-
-    async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
-        request = pb.EncryptionStatusRequest()
-        return await client.transport.unary("Encryption", "EncryptionStatus", request, timeout=session.timeout)
-
-    _show(session.run(work), output)
+    _show(session.call("Encryption", "EncryptionStatus", pb.EncryptionStatusRequest()), output)
 
 
 @click.command("rotate-encryption")

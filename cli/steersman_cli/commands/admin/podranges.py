@@ -68,9 +68,7 @@ def remove(session: Session, cidr: str, output: str) -> None:
 
 def _call(session: Session, method: str, request: Message, output: str) -> None:
     """Make a call, and print the ranges that the cluster has afterwards."""
-    response: pb.PodRanges = session.run(
-        lambda client: client.transport.unary("Cluster", method, request, timeout=session.timeout)
-    )
+    response: pb.PodRanges = session.call("Cluster", method, request)
     if output in DATA_FORMATS:
         print_data(
             output, [{"cidr": item.cidr, "nodes": item.nodes, "capacity": item.capacity} for item in response.ranges]

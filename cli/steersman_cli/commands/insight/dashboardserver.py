@@ -39,6 +39,7 @@ from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.localpeer import peer_uid
+from steersman_common.cancellation import cancel_all
 from steersman_common.httpserver import Head, Response, read_head
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
@@ -158,9 +159,7 @@ class DashboardServer:
         """Stop listening and cancel the open requests and commands."""
         if self._listener is not None:
             self._listener.close()
-        for task in self._serving:
-            task.cancel()
-        await asyncio.gather(*self._serving, return_exceptions=True)
+        await cancel_all(*self._serving)
         if self._calls is not None:
             await self._calls.stop()
 
@@ -265,9 +264,7 @@ class DashboardServer:
             try:
                 await asyncio.wait(relays, return_when=asyncio.FIRST_COMPLETED)
             finally:
-                for relay in relays:
-                    relay.cancel()
-                await asyncio.gather(*relays, return_exceptions=True)
+                await cancel_all(*relays)
         finally:
             to_member.transport.abort()
 

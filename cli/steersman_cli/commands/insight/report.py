@@ -10,7 +10,7 @@ import click
 from steersman._files import open_atomically
 from steersman.client import AsyncClient
 from steersman.v1 import simulation_pb2 as pb
-from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
+from steersman_cli.framework.output import format_option, print_outcome
 from steersman_cli.framework.session import Session
 
 
@@ -41,10 +41,9 @@ def report(session: Session, file: Path, since: str, output: str) -> None:
 
     session.run(work)
     size = file.stat().st_size
-    if output in DATA_FORMATS:
-        print_data(output, {"file": str(file), "bytes": size})
-        return
-    print_line(
+    print_outcome(
+        output,
+        {"file": str(file), "bytes": size},
         f"{file}: {size} bytes. ConfigMaps and environment variables are not redacted: review the file "
-        "before you share it"
+        "before you share it",
     )

@@ -79,10 +79,10 @@ def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recu
 
     async def work(client: AsyncClient) -> int:
         if files:
-            return await print_objects(
-                session, client, await targets_of(session, client, read_manifests(files, recursive=recursive)), options
-            )
-        return await print_objects(session, client, await _selected_targets(session, client, what, options), options)
+            selection = await targets_of(session, client, read_manifests(files, recursive=recursive))
+        else:
+            selection = await _selected_targets(session, client, what, options)
+        return await print_objects(session, client, selection, options)
 
     return session.run(work)
 
