@@ -74,8 +74,10 @@ class Manifest:
         return str((self.document.get("metadata") or {}).get("name") or "")
 
 
-def read_manifests(files: Sequence[str], *, recursive: bool = False) -> list[Manifest]:
+def read_manifests(files: Sequence[str], *, recursive: bool = False, selector: str = "") -> list[Manifest]:
     """The objects of files, directories (their manifests in name order), URLs and standard input ("-").
+
+    A label `selector` filters them, and may leave none.
 
     Raises:
         click.ClickException: a path is missing, cannot be read, has no manifests, or is not YAML; the message names it.
@@ -85,7 +87,12 @@ def read_manifests(files: Sequence[str], *, recursive: bool = False) -> list[Man
     manifests = [manifest for name in files for manifest in _read_source(name, recursive=recursive)]
     if not manifests:
         raise click.ClickException(f"no objects passed to {click.get_current_context().command.name}")
-    return manifests
+    if not selector:
+        return manifests
+    from steersman import selectors  # noqa: PLC0415 - loads the views, which most commands do not need
+
+    labels = selectors.parse(selector)
+    return [each for each in manifests if labels.matches((each.document.get("metadata") or {}).get("labels") or {})]
 
 
 def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:

@@ -84,9 +84,8 @@ def diff(
 
     async def work(client: AsyncClient) -> list[Pair]:
         if files:
-            return await _pairs_for_manifests(
-                session, client, read_manifests(files, recursive=options["recursive"]), options
-            )
+            manifests = read_manifests(files, recursive=options["recursive"], selector=options["selector"])
+            return await _pairs_for_manifests(session, client, manifests, options)
         return await _pairs_over_time(session, client, what, (start, end), options)
 
     try:

@@ -6,7 +6,6 @@ from typing import Any, Final
 
 import click
 
-from steersman import selectors
 from steersman.client import AsyncClient, encode
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
@@ -81,7 +80,6 @@ def apply(
             "--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)"
         )
     session: Session = context.obj
-    label_selector = selectors.parse(selector)
 
     async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
         check_namespace(session, manifest.document)
@@ -106,16 +104,11 @@ def apply(
         )
 
     async def work(client: AsyncClient) -> int:
-        manifests = read_manifests(files, recursive=recursive)
+        manifests = read_manifests(files, recursive=recursive, selector=selector)
         for manifest in manifests:
             metadata = manifest.document.get("metadata") or {}
             if not metadata.get("name") and metadata.get("generateName"):
                 raise click.ClickException(f"from {metadata['generateName']}: cannot use generate name with apply")
-        manifests = [
-            candidate
-            for candidate in manifests
-            if label_selector.matches((candidate.document.get("metadata") or {}).get("labels") or {})
-        ]
         if not manifests:
             raise click.ClickException("no objects passed to apply")
         return await run_all(

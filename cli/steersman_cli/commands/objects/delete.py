@@ -10,10 +10,9 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman_cli.commands.objects.selection import Selection, select_objects, selection_options
+from steersman_cli.commands.objects.selection import Selection, select_manifests, select_objects, selection_options
 from steersman_cli.formats.documents import output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
-from steersman_cli.framework.manifests import read_manifests, targets_of
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target, qualified
@@ -166,14 +165,13 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
 
     async def work(client: AsyncClient) -> int:
         if options["files"]:
-            manifests = read_manifests(options["files"], recursive=options["recursive"])
-            sources = tuple(manifest.source for manifest in manifests)
-            return await deletion.run(session, client, await targets_of(session, client, manifests), sources)
-        if not what:
+            selected, sources = await select_manifests(session, client, what, options)
+        elif what:
+            selected, sources = await select_objects(session, client, what, options), ()
+        else:
             raise click.ClickException("You must provide one or more resources by argument or filename")
-        selected = await select_objects(session, client, what, options)
         if not selected:
             click.echo("No resources found", err=True)
-        return await deletion.run(session, client, selected)
+        return await deletion.run(session, client, selected, sources)
 
     return session.run(work)

@@ -37,7 +37,7 @@ def describe(
 
     async def work(client: AsyncClient) -> None:
         if files:
-            selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
+            selected = await targets_of(session, client, read_manifests(files, recursive=recursive, selector=selector))
         else:
             named_targets = await targets(session, client, what)
             selected = [

@@ -79,7 +79,8 @@ def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recu
 
     async def work(client: AsyncClient) -> int:
         if files:
-            selection = await targets_of(session, client, read_manifests(files, recursive=recursive))
+            manifests = read_manifests(files, recursive=recursive, selector=options["selector"])
+            selection = await targets_of(session, client, manifests)
         else:
             selection = await _selected_targets(session, client, what, options)
         return await print_objects(session, client, selection, options)

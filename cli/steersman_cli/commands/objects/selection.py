@@ -8,7 +8,13 @@ import click
 
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.get import all_namespaces_option, fields_option, selector_option
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import (
+    check_namespace,
+    files_option,
+    read_manifests,
+    recursive_option,
+    targets_of,
+)
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
 
@@ -37,7 +43,7 @@ async def select_objects(
         click.ClickException: a type has no names, selector or --all, or names are combined with a selector or --all.
     """
     if options["files"]:
-        return await targets_of(session, client, read_manifests(options["files"], recursive=options["recursive"]))
+        return (await select_manifests(session, client, what, options))[0]
     labels, fields, everywhere = options["selector"], options["field_selector"], options["all_namespaces"]
     has_selector = labels or fields or options["everything"]
     selected: Selection = []
@@ -59,7 +65,23 @@ async def select_objects(
     return selected
 
 
+async def select_manifests(
+    session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any]
+) -> tuple[Selection, tuple[str, ...]]:
+    """Return the objects of -f, and the source of each. Raises click.ClickException if other arguments conflict."""
+    if what:
+        raise click.ClickException(
+            "when paths, URLs, or stdin is provided as input, you may not specify resource arguments as well"
+        )
+    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options["selector"])
+    selected = await targets_of(session, client, manifests)
+    for manifest, (_, namespace) in zip(manifests, selected, strict=True):
+        if namespace:
+            check_namespace(session, manifest.document)
+    return selected, tuple(manifest.source for manifest in manifests)
+
+
 def split_changes(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Split arguments into object names and changes: KEY=VALUE, KEY-, or - for standard input."""
-    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
+    first = next((i for i, word in enumerate(words) if "=" in word or word.endswith("-")), len(words))
     return words[:first], words[first:]

@@ -1,0 +1,47 @@
+"""Runs `steer` in the test's process, against a simulated cluster."""
+
+import itertools
+import shlex
+
+import pytest
+
+from steersman.client import AsyncClient
+from steersman.testing import simulated_cluster
+from steersman_cli import main
+from steersman_cli.framework.session import FIELD_MANAGER, Session
+
+NUMBERS = itertools.count()
+
+
+@pytest.fixture(scope="session")
+def cluster():
+    with simulated_cluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def namespace(cluster):
+    name = f"test-{next(NUMBERS)}"
+    cluster.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    return name
+
+
+@pytest.fixture
+def steer(cluster, namespace, monkeypatch, capsys, tmp_path):
+    """Run a command line whose context has the test's namespace, check its exit code, and return all its output."""
+
+    def connect(session):
+        session.namespace = session.namespace or namespace
+        transport = cluster.async_client.transport
+        return AsyncClient(transport, namespace=session.namespace, field_manager=FIELD_MANAGER, lossless=False)
+
+    def run(line, code=0):
+        actual = main.run(shlex.split(line))
+        output = "".join(capsys.readouterr())
+        assert actual == code, output
+        return output
+
+    monkeypatch.setattr(Session, "connect", connect)
+    monkeypatch.setenv("STEERSMAN_CONFIG", str(tmp_path / "config.yaml"))
+    monkeypatch.chdir(tmp_path)
+    return run

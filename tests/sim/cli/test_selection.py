@@ -1,0 +1,48 @@
+"""A command changes only the objects that all of its flags select."""
+
+import json
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def _config_maps(steer, namespace):
+    metadata = [{"name": name, "namespace": namespace, "labels": {"app": name}} for name in ("db", "web")]
+    items = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": each} for each in metadata]
+    Path("app.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    steer("apply -f app.json")
+
+
+@pytest.mark.parametrize("command", ["delete", "label app-"])
+@pytest.mark.parametrize(
+    ("flags", "code", "untouched"),
+    [
+        ("", 0, []),
+        ("-n {namespace}", 0, []),
+        ("-l app=web", 0, ["db"]),
+        ("-l app=other", 0, ["db", "web"]),
+        ("-n default", 1, ["db", "web"]),
+        ("configmap/web", 1, ["db", "web"]),
+    ],
+)
+def test_manifests_are_combined_with_the_other_flags(steer, namespace, command, flags, code, untouched):
+    verb, _, change = command.partition(" ")
+    steer(f"{verb} -f app.json {flags.format(namespace=namespace)} {change}", code)
+    assert steer("get configmaps -l app -o name").split() == [f"configmap/{name}" for name in untouched]
+
+
+@pytest.mark.parametrize(("command", "code"), [("get", 0), ("describe", 0), ("diff", 1), ("apply", 0)])
+def test_a_selector_filters_manifests(steer, command, code):
+    Path("app.json").write_text(Path("app.json").read_text().replace('"labels": {', '"labels": {"new": "yes", '))
+    output = steer(f"{command} -f app.json -l app=web", code).replace("/", " ").split()
+    assert "web" in output
+    assert "db" not in output
+
+
+def test_a_json_patch_is_never_sent_twice(steer, cluster, monkeypatch):
+    transport = cluster.async_client.transport
+    monkeypatch.setattr(transport, "unary", AsyncMock(wraps=transport.unary))
+    steer("""patch configmap web --type json -p '[{"op": "remove", "path": "/metadata/labels"}]'""")
+    assert transport.unary.call_args.kwargs.get("idempotent") is False
