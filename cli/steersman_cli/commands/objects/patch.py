@@ -82,7 +82,10 @@ def patch(
             target.key, target.names[0], document, namespace, format=patch_type, subresource=subresource
         )
         request.options.CopyFrom(write_flags.options(client))
-        answer = await client.transport.unary("Objects", "Patch", request, timeout=session.timeout)
+        repeatable = patch_type != "json"  # a second attempt could append or remove another list item
+        answer = await client.transport.unary(
+            "Objects", "Patch", request, timeout=session.timeout, idempotent=repeatable
+        )
         print_warnings(answer.warnings)
         unchanged = answer.outcome == pb.WriteResponse.UNCHANGED
         (stored,) = manifests(answer.object.json)
