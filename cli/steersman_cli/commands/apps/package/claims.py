@@ -58,18 +58,18 @@ async def _whereabouts(client: AsyncClient, namespace: str, name: str) -> str:
     return "the trash does not have this revision's data. Look for it in `steer volume list`, or in a backup"
 
 
-async def _trashed_data(client: AsyncClient, revision: Release, namespace: str, name: str) -> Volume | None:
-    """Return the last data of the first claim that was deleted after a revision. Later claims are replacements."""
+async def _trashed_data(client: AsyncClient, revision: Release, namespace: str) -> dict[str, Volume]:
+    """By NAMESPACE/NAME, the last data of the first claim that was deleted after a revision. Later ones replaced it."""
     record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
     secret = await or_none(client.get("secrets", record, revision["namespace"]))  # has the cluster's time
     deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
     by_claim = {
-        volume.trashed.spec.volume["spec"]["claimRef"].get("uid"): volume
+        (volume.claim, volume.trashed.spec.volume["spec"]["claimRef"].get("uid")): volume
         for volume in await list_trash(client, namespace)  # oldest first
-        if volume.claim == f"{namespace}/{name}"
+        if volume.claim.startswith(f"{namespace}/")
         if volume.trashed and parse_time(volume.trashed.metadata.creation_timestamp) >= deployed_at
     }
-    return next(iter(by_claim.values()), None)
+    return {volume.claim: volume for volume in reversed(by_claim.values())}
 
 
 async def _problem(client: AsyncClient, claim: Document, earlier: Volume | None) -> str:
@@ -113,16 +113,19 @@ async def restore_claims(
         "annotations": {RELEASE_NAME: revision["name"], "meta.helm.sh/release-namespace": revision["namespace"]},
     }
     deleted, problems = [], []
+    trashed: dict[str, dict[str, Volume]] = {}  # by namespace
     for manifest in _claims_of(objects, ownership):
         name, namespace = manifest["metadata"]["name"], manifest["metadata"].get("namespace") or revision["namespace"]
         try:
             claim = await or_none(client.get(CLAIMS, name, namespace))
-            earlier = await _trashed_data(client, revision, namespace, name)
+            if namespace not in trashed:
+                trashed[namespace] = await _trashed_data(client, revision, namespace)
         except ApiError as error:
             if error.reason != "Forbidden":  # deploying a StatefulSet needs no access to claims
                 raise
             print_warnings([f"cannot check whether the claim {name} still has its data: {error.message}"])
             continue
+        earlier = trashed[namespace].get(f"{namespace}/{name}")
         _check_applicable(manifest, claim, earlier)
         if claim is not None:
             problem = await _problem(client, claim, earlier)
