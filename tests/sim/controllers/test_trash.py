@@ -21,6 +21,7 @@ from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_common.volumedata import data_id, volume_state
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
+from steersman_cli.commands.apps.package import claims as package_claims
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
 
@@ -216,6 +217,21 @@ async def rounds(world: Any, count: int) -> None:
         for runtime in world.controllers.runtimes:
             if await runtime.round():
                 break
+
+
+async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_once(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    original = await bound_volume(world)
+    await delete(world)
+    await provision(world)
+    await delete(world)
+    monkeypatch.setattr(package_claims, "list_trash", listings := Mock(wraps=listing.list_trash))
+    revision = {"name": "db", "namespace": "shop", "revision": 1, "deployed_at": "2000-01-01T00:00:00Z"}
+    manifests = [claim() | {"metadata": {"name": name}} for name in ("logs", "data")]
+    with pytest.raises(VolumeError, match="claim logs: the trash does not have"):
+        await package_claims.restore_claims(world.client, revision, manifests, ignore_missing=False)
+    assert (await phases(world), listings.call_count) == ([], 1)
+    await finish(world, package_claims.restore_claims(world.client, revision, manifests, ignore_missing=True))
+    assert [each["spec"]["volumeName"] for each in await world.client.list(CLAIMS, "shop")] == [original]
 
 
 async def test_a_restore_may_begin_or_be_abandoned_at_any_step(world: Any) -> None:

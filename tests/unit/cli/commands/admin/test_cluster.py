@@ -13,6 +13,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import encryption_pb2
 from steersman_cli.commands.admin import encryption, members
 from steersman_cli.commands.admin.cluster import cluster, token
+from steersman_cli.framework.session import Session
 
 
 class Answering:
@@ -22,6 +23,8 @@ class Answering:
 
     def __init__(self, answer: Any) -> None:
         self.answer = answer
+
+    call = Session.call
 
     def run(self, _work: Any) -> Any:
         return self.answer
