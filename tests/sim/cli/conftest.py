@@ -13,7 +13,7 @@ from steersman_cli.framework.session import FIELD_MANAGER, Session
 NUMBERS = itertools.count()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def cluster():
     with simulated_cluster() as cluster:
         yield cluster

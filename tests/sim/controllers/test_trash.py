@@ -15,13 +15,13 @@ from steersman import ApiError
 from steersman_cli.backup.catalog import Manifest
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
+from steersman_cli.commands.apps.package import claims as package_claims
 from steersman_cli.volumes import listing, recovery, trash
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_common.volumedata import data_id, volume_state
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
-from steersman_cli.commands.apps.package import claims as package_claims
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
 
@@ -219,7 +219,9 @@ async def rounds(world: Any, count: int) -> None:
                 break
 
 
-async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_once(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_once(
+    world: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     original = await bound_volume(world)
     await delete(world)
     await provision(world)

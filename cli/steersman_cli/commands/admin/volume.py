@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from functools import partial
 from typing import Final
 
 import click
 
+from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
@@ -275,7 +275,10 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     Examples:
       steer volume accept-loss data -n shop --to node-2
     """
-    is_named = partial(recovery.is_named, names=[name], namespace=session.namespace)
+
+    def is_named(document: Document) -> bool:  # the context's namespace is known only once the session has connected
+        return recovery.is_named(document, [name], session.namespace)
+
     session.run(lambda client: replacement.resume(client, is_named))
     selected = _select(session, name, "", orphans_first=False)
     node = session.run(lambda client: recovery.accept_loss(client, selected, target))

@@ -1,0 +1,38 @@
+"""`steer volume`: the commands that give up or erase data."""
+
+from unittest.mock import AsyncMock
+
+import pytest
+
+from steersman.client import AsyncClient
+from steersman_cli.machine import nodepages
+from tests.sim.controllers.volumes import claim
+
+
+@pytest.fixture(autouse=True)
+def _no_orphans(monkeypatch):
+    monkeypatch.setattr(nodepages, "read", AsyncMock(return_value=(200, '{"volumes": []}')))
+
+
+def provision(cluster, namespace, node="node-1"):
+    """Create the claim "data" with a volume on a node, and return the volume's name."""
+    metadata = {"name": "data", "annotations": {"volume.kubernetes.io/selected-node": node}}
+    cluster.client.create(claim() | {"metadata": metadata}, namespace=namespace)
+    cluster.settle()
+    return cluster.client.get("pvc", "data", namespace)["spec"]["volumeName"]
+
+
+def test_an_interrupted_accept_loss_is_finished_in_the_namespace_of_the_context(steer, cluster, namespace):
+    volume, create = provision(cluster, namespace, "node-3"), AsyncClient.create
+    cluster.kill_nodes("node-3")
+    cluster.client.delete("nodes", "node-3")
+
+    async def fail_on_the_new_volume(client, document):
+        if document["metadata"]["name"] == volume:
+            raise OSError("interrupted")
+        return await create(client, document)
+
+    with pytest.MonkeyPatch.context() as patches:
+        patches.setattr(AsyncClient, "create", fail_on_the_new_volume)
+        assert "interrupted" in steer("volume accept-loss data", 1)
+    assert f"{volume} of claim {namespace}/data starts empty on node-1" in steer("volume accept-loss data")
