@@ -111,7 +111,9 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     desired = ordinals(sts)
     missing = 0 if sts.deleting else len(desired) - sum(ordinal in desired for ordinal in pods)
     pending = sum(pod.status.phase == "Pending" for pod in pods.values())
-    burst = creatable(sts, missing, pending, view.failure, plan)
+    # One ordinal's refused claim must not use up the single retry, and keep the other pods from being recreated.
+    failure = None if view.failure and view.failure.kind == PersistentVolumeClaim.KIND else view.failure
+    burst = creatable(sts, missing, pending, failure, plan)
     handing_over = sync_claims(sts, pods, view.claims, plan) if not sts.deleting else set()
     state = _Round(sts, history, pods, available, view.claims, plan, burst, handing_over)
     if not sts.deleting:
@@ -163,12 +165,14 @@ def _create(state: _Round, ordinal: int) -> None:
     if old_claim:
         plan.reasons.append(f"pod {sts.name}-{ordinal} waits for its old claim {old_claim} to be deleted")
         return
+    state.created += 1
+    if not all(name in state.claims for name in claim_names(sts, ordinal).values()):
+        return  # a claim may be refused, for example by a quota: create the pod once its claims exist
     template, revision = template_of(sts.spec.template), state.history.name
     if state.rolling is not None and ordinal - sts.spec.ordinals.start < state.rolling.partition:
         old_template = state.history.template(sts.status.current_revision)
         if old_template is not None:
             template, revision = old_template, sts.status.current_revision
-    state.created += 1
     plan.add(create_pod(sts, stateful_pod(sts, template, revision, ordinal)), f"create pod {sts.name}-{ordinal}")
 
 

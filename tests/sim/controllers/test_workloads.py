@@ -206,3 +206,23 @@ async def test_a_replication_controller_keeps_adopts_and_releases(world: Any) ->
     assert world.pods(app="web") == []
     with pytest.raises(ApiError, match="not found"):
         await world.client.get(ReplicationController, "web")
+
+
+@pytest.mark.parametrize("policy", ["OrderedReady", "Parallel"])
+async def test_a_stateful_set_creates_no_pod_while_a_quota_refuses_one_of_its_claims(world: Any, policy: str) -> None:
+    async def pods_with_quota(claims: int) -> list[str]:
+        spec = {"hard": {"persistentvolumeclaims": str(claims)}}
+        await world.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": spec})
+        await world.advance(2)
+        return [pod.name for pod in world.pods()]
+
+    await pods_with_quota(1)
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    templates = [{"metadata": {"name": name}, "spec": claim} for name in ("data", "log")]
+    await world.apply(
+        workload("StatefulSet", "db", replicas=2, podManagementPolicy=policy, volumeClaimTemplates=templates)
+    )
+    assert await pods_with_quota(1) == []
+    refusals = [event["message"] for event in await world.client.list("events") if event["reason"] == "FailedCreate"]
+    assert any("log-db-0" in message and "exceeded quota" in message for message in refusals)
+    assert await pods_with_quota(2) == ["db-0"]

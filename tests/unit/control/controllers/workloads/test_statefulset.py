@@ -63,7 +63,8 @@ def claim_of(sts: Any, name: str, size: str = "1Gi", phase: str = "Bound", **met
 def test_a_pod_has_a_name_a_host_name_and_a_claim_of_its_own(stateful_set: Any, now: Any) -> None:
     sts = stateful_set(1, volumeClaimTemplates=[CLAIM], ordinals={"start": 5})
     result = reconcile(View(sts), now)
-    (document,) = created(result)
+    assert not created(result)
+    (document,) = created(reconcile(View(sts, claims={"data-db-5": claim_of(sts, "data-db-5")}), now))
     assert document["metadata"]["name"] == document["spec"]["hostname"] == "db-5"
     assert document["spec"]["subdomain"] == "db"
     assert document["spec"]["volumes"] == [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-5"}}]
@@ -365,3 +366,10 @@ def test_a_long_name_gives_a_revision_that_fits_in_a_label(stateful_set: Any, no
         (document,) = created(reconcile(View(sts, revisions=revisions), now))
         assert document["metadata"]["labels"][HASH_LABEL] == stored.name
         assert len(stored.name) == 63
+
+
+def test_a_refused_claim_does_not_hold_up_parallel_pods_that_have_theirs(stateful_set: Any, now: Any) -> None:
+    sts = stateful_set(2, volumeClaimTemplates=[CLAIM], podManagementPolicy="Parallel")
+    refusal = Failure("Forbidden", "exceeded quota", "PersistentVolumeClaim", "create")
+    view = View(sts, claims={"data-db-1": claim_of(sts, "data-db-1")}, failure=refusal)
+    assert names(reconcile(view, now)) == ["db-1"]
