@@ -48,7 +48,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
             "metadata": {**metadata, "name": name, "ownerReferences": [controller_reference(pod)]},
             "spec": template.get("spec", {}),
         }
-        failed = RecordEvent(reference(pod), WARNING, "FailedCreate", f'Error creating claim "{name}"')
+        failed = RecordEvent(reference(pod), WARNING, "FailedCreate", f'Error creating claim "{name}": ')
         plan.add(Create(document, pod.namespace, failed=failed), f"pod {pod.key} needs claim {name}")
     return plan.result()
 

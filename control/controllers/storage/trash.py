@@ -65,7 +65,7 @@ class Disposal:
 def move_to_trash(volume: PersistentVolume, disposal: Disposal, now: dt.datetime, plan: Plan) -> None:
     """Replace a deleted, unbound volume by a TrashedVolume. Its node need not be up."""
     if disposal.trashed is None:
-        failed = RecordEvent(reference(volume), WARNING, "VolumeFailedDelete", "Cannot move the volume to the trash")
+        failed = RecordEvent(reference(volume), WARNING, "VolumeFailedDelete", "Cannot move the volume to the trash: ")
         plan.add(Create(_trashed_volume(volume, disposal, now), failed=failed), f"{volume.name} goes to the trash")
     elif disposal.trashed.spec.volume_uid == volume.uid:
         finalizers = [name for name in volume.metadata.finalizers if name not in (local.PROTECTION, local.FINALIZER)]
@@ -164,7 +164,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             plan.add(_set_erasable(trashed, erasable=False), f"the node of {trashed.name} has left the cluster")
     elif claim is not None and trashed.state == RESTORING:
         done = RecordEvent(reference(claim), NORMAL, "RestoredFromTrash", "Restored volume {name} from the trash")
-        failed = RecordEvent(reference(claim), WARNING, "FailedBinding", "Cannot restore the volume from the trash")
+        failed = RecordEvent(reference(claim), WARNING, "FailedBinding", "Cannot restore the volume from the trash: ")
         plan.add(Create(_restored_volume(trashed, claim), done=done, failed=failed))
     elif claim is not None:
         plan.add(_set_erasable(trashed, erasable=False), f"{claim.key} requests {trashed.name}")
