@@ -14,6 +14,7 @@ import msgspec
 
 from control.ingress.upsert import upsert
 from steersman import ApiError, AsyncClient
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -53,12 +54,9 @@ class LedgerStore:
 
     async def load(self) -> Ledger | None:
         """Read the ledger. Return None if the cluster has never had one. Raises ApiError."""
-        try:
-            config_map = await self._client.get("v1/ConfigMap", NAME, NAMESPACE)
-        except ApiError as error:
-            if error.reason == "NotFound":
-                return None
-            raise
+        config_map = await or_none(self._client.get("v1/ConfigMap", NAME, NAMESPACE))
+        if config_map is None:
+            return None
         try:
             self._stored = msgspec.json.decode(config_map.get("data", {}).get(KEY, ""), type=Ledger)
         except msgspec.DecodeError as error:

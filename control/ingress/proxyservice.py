@@ -13,10 +13,11 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from control.sessions.documents import Document
-from steersman import ApiError, AsyncClient
+from steersman import AsyncClient
 from steersman.types.proxy import Port
 from steersman_common.ipfamilies import IPV6, Family, family_of
 from steersman_common.nodebalancer import PROXY_SERVICE
+from steersman_common.notfound import or_none
 
 KEY: Final = PROXY_SERVICE
 NAMESPACE, NAME = KEY.split("/")
@@ -98,11 +99,7 @@ def addresses(service: Document | None) -> tuple[str, ...]:
 async def delete(client: AsyncClient, namespace: str, name: str) -> None:
     """Delete a Service and its EndpointSlice, if they exist. Raises ApiError."""
     for kind, suffix in (("endpointslices", SECOND_SLICE), ("endpointslices", ""), ("services", "")):
-        try:
-            await client.delete(kind, name + suffix, namespace)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
+        await or_none(client.delete(kind, name + suffix, namespace))
 
 
 class ProxyService:

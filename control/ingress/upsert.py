@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from steersman import ApiError, AsyncClient
+from steersman import AsyncClient
+from steersman_common.notfound import or_none
 
 
 async def upsert(client: AsyncClient, document: dict[str, Any]) -> None:
@@ -13,9 +14,5 @@ async def upsert(client: AsyncClient, document: dict[str, Any]) -> None:
     Unlike `apply`, this keeps no copy in an annotation, which would limit the object to 256 KiB.
     """
     kind, metadata = f"{document['apiVersion']}/{document['kind']}", document["metadata"]
-    try:
-        await client.patch(kind, metadata["name"], document, metadata["namespace"], format="merge")
-    except ApiError as error:
-        if error.reason != "NotFound":
-            raise
+    if await or_none(client.patch(kind, metadata["name"], document, metadata["namespace"], format="merge")) is None:
         await client.create(document)

@@ -43,6 +43,7 @@ from steersman_common.foreign.values import local_path_class
 from steersman_common.ipfamilies import family_of
 from steersman_common.localvolumes import PROVISIONER
 from steersman_common.newdefaults import DEFAULTS
+from steersman_common.notfound import or_none
 
 log = logging.getLogger("control.bootstrap")
 
@@ -315,10 +316,4 @@ def _is_stored(store: Store, document: Document) -> bool:
 
 async def _exists(client: AsyncClient, document: Document) -> bool:
     metadata = document["metadata"]
-    try:
-        await client.get(document["kind"], metadata["name"], metadata.get("namespace", ""))
-    except ApiError as error:
-        if error.reason == "NotFound":
-            return False
-        raise
-    return True
+    return await or_none(client.get(document["kind"], metadata["name"], metadata.get("namespace", ""))) is not None

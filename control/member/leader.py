@@ -40,6 +40,7 @@ from control.scheduler.offers import Offers
 from control.sessions.service import SessionService
 from control.store.backend import Backend
 from steersman.client import AsyncClient
+from steersman_common.cancellation import cancel_all
 
 FORGET_TOKENS_S: Final = 3600.0  # between checks for join tokens that have expired
 
@@ -119,9 +120,7 @@ class LeaderTasks:
         try:
             await asyncio.gather(*tasks)
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(*tasks)
             self.metrics_cache.clear()
 
     async def _keep_tokens(self) -> None:

@@ -116,6 +116,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1.streams_pb2 import DialStart, StreamFrame
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import memory
+from steersman_common.cancellation import cancel_all
 from steersman_common.ipfamilies import host_of
 
 log = logging.getLogger("control.member")
@@ -437,9 +438,7 @@ class Member:
         """Shut down gracefully."""
         if self._grpc is not None:
             await self._grpc.serving(False)
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_all(*self._tasks)
         if self._forwarded is not None:
             self._forwarded.close()
         servers = [server for server in (self._grpc, self._bridged, self._bootstrap) if server is not None]

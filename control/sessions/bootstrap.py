@@ -36,6 +36,7 @@ from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.types import Node
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -191,14 +192,11 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         record, certificate = self._keys.peek(node), _client_certificate(certificate_pem)
         if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
             raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')
-        try:
-            # A linearizable read: this member may not have applied a deletion yet.
-            uid = (await self._client.get(Node, node)).uid
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            raise ApiError("Forbidden", f'node "{node}" has been deleted from the cluster') from None
-        return await self._issue(node, uid, request.csr_pem)
+        # A linearizable read: this member may not have applied a deletion yet.
+        current = await or_none(self._client.get(Node, node))
+        if current is None:
+            raise ApiError("Forbidden", f'node "{node}" has been deleted from the cluster')
+        return await self._issue(node, current.uid, request.csr_pem)
 
     async def _issue(self, node: str, uid: str, csr_pem: bytes) -> node_pb2.JoinResponse:
         try:

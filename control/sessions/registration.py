@@ -17,6 +17,7 @@ from steersman_common import conditionfields
 from steersman_common.ipfamilies import pod_cidrs
 from steersman_common.labels import NODE_RESTRICTION
 from steersman_common.nodelabels import may_label
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +79,7 @@ async def ensure_node(
     # stale, a write fails or the first heartbeat triggers another Hello.
     current = nodes.get("", name)
     for _ in range(ENSURE_ATTEMPTS):
-        current = current or await _node(client, name)
+        current = current or await or_none(client.get(NodeDocument, name))
         try:
             if current is None:
                 metadata = {"name": name, "labels": labels}
@@ -123,12 +124,3 @@ async def ensure_node(
         else:
             return current.pod_cidrs, revision
     raise ApiError("ServiceUnavailable", f'node "{name}" is being modified concurrently: try again', retry_after=1)
-
-
-async def _node(client: AsyncClient, name: str) -> NodeDocument | None:
-    try:
-        return await client.get(NodeDocument, name)
-    except ApiError as error:
-        if error.reason == "NotFound":
-            return None
-        raise

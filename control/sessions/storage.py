@@ -17,6 +17,7 @@ from steersman.errors import ApiError, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2
 from steersman_common.nodelabels import may_label
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -146,7 +147,7 @@ class NodeDrivers:
         if patch is not None:
             await self._client.patch(Node, name, patch)
         desired = csi_node(node, drivers)
-        current = await self._get_csi_node(name)
+        current = await or_none(self._client.get(CSI_NODE, name))
         if current is None:
             await self._client.create(desired)
             return
@@ -160,15 +161,6 @@ class NodeDrivers:
             written = await self._client.update(intermediate)
             desired["metadata"]["resourceVersion"] = written["metadata"]["resourceVersion"]
         await self._client.update(desired)
-
-    async def _get_csi_node(self, name: str) -> Document | None:
-        try:
-            document: Document = await self._client.get(CSI_NODE, name)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
-        return document
 
 
 def _entry(driver: Mapping[str, Any]) -> tuple[Any, ...]:

@@ -33,6 +33,7 @@ from steersman.errors import ApiError, Cause, bad_request, not_found, unavailabl
 from steersman.types import KubeObject
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
+from steersman_common.cancellation import cancel_all
 from steersman_common.volumedata import State, claim_users, volume_state
 
 Frame = streams_pb2.StreamFrame
@@ -245,9 +246,7 @@ class Bridges:
         finally:
             bridge.ended = bridge.ended or tasks[1].done()
             bridge.close()
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(*tasks)
             await writer.drained()
 
 
@@ -312,8 +311,7 @@ async def serve_frames(duplex: Duplex, context: Any) -> None:
                 return
         raise unavailable(BROKEN)
     finally:
-        feeding.cancel()
-        await asyncio.gather(feeding, return_exceptions=True)
+        await cancel_all(feeding)
 
 
 async def _feed(duplex: Duplex, context: Any) -> None:

@@ -44,6 +44,7 @@ from control.views.kinds import Pod
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.transport import Transport
+from steersman_common.cancellation import cancel_all
 
 NAME: Final = "simulation"
 # The cluster has settled after this long without a change. Pods tolerate an unready node for 300 s.
@@ -133,9 +134,7 @@ class SimulatedCluster:
 
     async def stop(self) -> None:
         """Stop all components."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel_all(*self._tasks)
         self.policies.close()
 
     def spawn(self, coroutine: Any, name: str) -> None:

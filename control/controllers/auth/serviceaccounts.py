@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.views.kinds import ServiceAccount
-from steersman import ApiError
 from steersman._reconciliation.intents import Create, Failure, Patch, Plan, Result
 from steersman.types import ConfigMap, Namespace
+from steersman_common.notfound import or_none
 
 NAME: Final = "service-account-controller"
 ACCOUNT: Final = "default"
@@ -111,9 +111,6 @@ class ServiceAccountController(Controller[str, View]):
             return None
         config_map: dict[str, str] | None = None
         if self._config_maps.get(key, ROOT_CA) is not None:
-            try:
-                config_map = dict((await self._client.get(ConfigMap, ROOT_CA, key)).data)
-            except ApiError as error:
-                if error.reason != "NotFound":
-                    raise
+            stored = await or_none(self._client.get(ConfigMap, ROOT_CA, key))
+            config_map = dict(stored.data) if stored is not None else None
         return View(key, self._accounts.get(key, ACCOUNT) is not None, config_map, self._root_ca)

@@ -15,9 +15,9 @@ from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.views.kinds import ServiceAccount
-from steersman import ApiError
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result
 from steersman.types import Secret
+from steersman_common.notfound import or_none
 
 NAME: Final = "tokens-controller"
 TYPE: Final = "kubernetes.io/service-account-token"
@@ -113,13 +113,8 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
         namespace, name = key
         if self._secrets.get(namespace, name) is None:
             return None
-        try:
-            secret: Secret = await self._client.get(Secret, name, namespace)
-        except ApiError as error:
-            if error.reason == "NotFound":
-                return None
-            raise
-        if secret.type != TYPE or secret.deleting:
+        secret = await or_none(self._client.get(Secret, name, namespace))
+        if secret is None or secret.type != TYPE or secret.deleting:
             return None
         account = self._accounts.get(namespace, secret.metadata.annotations.get(ACCOUNT_NAME, ""))
         uid = account.uid if account is not None and not account.deleting else ""

@@ -30,10 +30,10 @@ from typing import Any, NamedTuple
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.framework.informers import Informer
-from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import KubeObject, OwnerReference
+from steersman_common.notfound import or_none
 
 NAME = "generic-garbage-collector"
 FOREGROUND = "foregroundDeletion"
@@ -339,13 +339,9 @@ class GarbageCollector(Controller[Key, View]):
             return Owner.PRESENT
         cached = self._cached_owner(ref, namespace)
         if cached is None:
-            try:
-                live = await self._client.get(informer.cache.kind, ref.name, namespace if informer.namespaced else "")
-            except ApiError as error:
-                if error.reason != "NotFound":
-                    raise
-                return Owner.ABSENT
-            if live.uid != ref.uid:
+            scope = namespace if informer.namespaced else ""
+            live = await or_none(self._client.get(informer.cache.kind, ref.name, scope))
+            if live is None or live.uid != ref.uid:
                 return Owner.ABSENT
             owner: KubeObject = live
         else:

@@ -34,7 +34,6 @@ from control.views.kinds import EventAge
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
@@ -43,6 +42,7 @@ from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.foreign.values import sharing_key
 from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, families_of
 from steersman_common.newdefaults import is_on
+from steersman_common.notfound import or_none
 
 NAME: Final = "service-lb-controller"
 CLASS: Final = "steersman.io/load-balancer"  # the spec.loadBalancerClass that selects this controller
@@ -335,13 +335,9 @@ class LoadBalancerController(Controller[str, View]):
             return False
         if nodebalancer.condition_of(service) is not None:
             return False
-        try:
-            document = await self._client.get("services", service.name, service.namespace)  # views lack managedFields
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return False
-        return has_assigned(document)
+        # views lack managedFields
+        document = await or_none(self._client.get("services", service.name, service.namespace))
+        return document is not None and has_assigned(document)
 
 
 def has_assigned(document: Document) -> bool:

@@ -33,7 +33,6 @@ from control.controllers.nodes.nodezones import Zones
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
 from control.scheduler.volumes import is_exclusive
 from control.views.kinds import NODE_NOT_READY, Pod
-from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._wallclock import elapsed_s, is_future
@@ -43,6 +42,7 @@ from steersman.types.core import Taint
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.annotations import fenced_by_lease
+from steersman_common.notfound import or_none
 
 NAME = "node-controller"
 LEASE_S = 8.0
@@ -379,7 +379,7 @@ class NodeLifecycle(Controller[str, View]):
         pods = tuple(self._pods.by_index("node", key))
         now = self._clock.monotonic()
         if node is None:
-            if not pods or await self._exists(key):
+            if not pods or await or_none(self._client.get(Node, key)) is not None:
                 self._missing.pop(key, None)
                 return None
             since = self._missing.setdefault(key, now)
@@ -409,15 +409,6 @@ class NodeLifecycle(Controller[str, View]):
             volume.persistent_volume_claim.claim_name for volume in pod.spec.volumes if volume.persistent_volume_claim
         ]
         return any(is_exclusive(self._claims.get(pod.namespace, name)) for name in names)
-
-    async def _exists(self, name: str) -> bool:
-        try:
-            await self._client.get(Node, name)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return False
-        return True
 
 
 def node_of(pod: Pod) -> tuple[str, ...]:

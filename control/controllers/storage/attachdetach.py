@@ -18,7 +18,6 @@ from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import SHARED_MODES
 from control.views.kinds import Pod
-from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent, Result
 from steersman.types import Node
@@ -30,6 +29,7 @@ from steersman.types.storage import (
     VolumeAttachment,
 )
 from steersman_common.csivolumes import attachment_name, name_on_node
+from steersman_common.notfound import or_none
 
 NAME: Final = "attachdetach-controller"
 FORCE_S: Final = 360.0  # after this time, an unneeded volume is detached from an unready node even if it is mounted
@@ -230,7 +230,8 @@ class AttachDetachController(Controller[str, View]):
                 self._idle.pop(attachment.uid, None)
                 continue
             idle[name] = self._idle.setdefault(attachment.uid, self._clock.now())
-            node = await self._read_node(name)
+            # Read the node live, not from a cache: data safety depends on what it has mounted.
+            node = await or_none(self._client.get(Node, name))
             if node is not None:
                 nodes[name] = node
         return View(
@@ -252,15 +253,6 @@ class AttachDetachController(Controller[str, View]):
         for pod in self._pods.by_index("claims_on_nodes", claim.key):
             by_node[pod.spec.node_name] = (*by_node.get(pod.spec.node_name, ()), pod)
         return by_node
-
-    async def _read_node(self, name: str) -> Node | None:
-        """Read a node live, not from a cache: data safety depends on what it has mounted."""
-        try:
-            return await self._client.get(Node, name)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
 
     def _changed_statuses(self, attachments: Mapping[str, VolumeAttachment]) -> frozenset[str]:
         nodes = set()

@@ -30,7 +30,6 @@ from control.scheduler.nodeselector import selects
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import requested_size, size, unfit, waits
 from control.views.kinds import Pod
-from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,
@@ -47,6 +46,7 @@ from steersman.clock import rfc3339
 from steersman.types import Namespace, Node, core
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
+from steersman_common.notfound import or_none
 from steersman_common.references import claim_names
 from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 
@@ -417,7 +417,7 @@ class PersistentVolumeController(Controller[Key, View]):
             claim = self._claims.get(claim_ref.namespace, claim_ref.name) if claim_ref is not None else None
             if claim_ref is not None and claim_ref.uid and (claim is None or claim.uid != claim_ref.uid):
                 # Read from the API, because a stale cache could make the controller release a volume that is in use.
-                claim = await self._read_claim(claim_ref.namespace, claim_ref.name)
+                claim = await or_none(self._client.get(PersistentVolumeClaim, claim_ref.name, claim_ref.namespace))
             return View(
                 claim,
                 volume,
@@ -493,14 +493,6 @@ class PersistentVolumeController(Controller[Key, View]):
         return min(
             (candidate.name for candidate in defaults if candidate.metadata.creation_timestamp == newest), default=""
         )
-
-    async def _read_claim(self, namespace: str, name: str) -> PersistentVolumeClaim | None:
-        try:
-            return await self._client.get(PersistentVolumeClaim, name, namespace)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
 
     async def _is_in_use(self, claim: PersistentVolumeClaim) -> bool:
         """Return whether a scheduled, unfinished pod uses a terminating claim. Bypass the cache, to protect data."""

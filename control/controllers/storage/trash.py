@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.storage.provisioning import claim_reference
-from steersman import ApiError, AsyncClient
+from steersman import AsyncClient
 from steersman._mergepatch import merge_patch
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
@@ -36,6 +36,7 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common import localvolumes as local
+from steersman_common.notfound import or_none
 from steersman_common.trash import (
     AGE,
     NAMESPACE_UID,
@@ -117,14 +118,9 @@ async def namespace_uid_of(client: AsyncClient, claim: PersistentVolumeClaim) ->
 
     Two caches could pair the claim with an earlier or later namespace of the same name, so this reads from the store.
     """
-    try:
-        namespace = await client.get(Namespace, claim.namespace)
-        current = await client.get(PersistentVolumeClaim, claim.name, claim.namespace)
-    except ApiError as error:
-        if error.reason != "NotFound":
-            raise
-        return ""
-    return namespace.uid if current.uid == claim.uid else ""
+    namespace = await or_none(client.get(Namespace, claim.namespace))
+    current = await or_none(client.get(PersistentVolumeClaim, claim.name, claim.namespace))
+    return namespace.uid if namespace is not None and current is not None and current.uid == claim.uid else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,9 @@ from control.ingress.acme.orders import new_key
 from control.ingress.acme.requests import Request
 from control.ingress.acme.secrets import is_foreign
 from control.ingress.upsert import upsert
-from steersman import ApiError, AsyncClient
+from steersman import AsyncClient
 from steersman.types import ConfigMap, Secret
+from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
@@ -32,14 +33,14 @@ class Storage:
 
     async def account_key(self) -> bytes:
         """Return the key that all leaders share. The first call creates it."""
-        if (secret := await self._get(Secret, ACCOUNT, NAMESPACE)) is not None:
+        if (secret := await or_none(self._client.get(Secret, ACCOUNT, NAMESPACE))) is not None:
             return b64decode(secret.data.get(ACCOUNT_KEY, ""))
         key = new_key()
         await self._client.create(_object("Secret", ACCOUNT, {ACCOUNT_KEY: b64encode(key).decode()}))
         return key
 
     async def load_ledger(self) -> Ledger:
-        config_map = await self._get(ConfigMap, LEDGER, NAMESPACE)
+        config_map = await or_none(self._client.get(ConfigMap, LEDGER, NAMESPACE))
         try:
             return msgspec.json.decode(config_map.data.get(LEDGER_KEY, "") if config_map else "{}", type=Ledger)
         except msgspec.DecodeError as error:
@@ -61,7 +62,7 @@ class Storage:
 
     async def write_secret(self, request: Request, contents: dict[str, Any], *, dry_run: bool = False) -> bool:
         """Create or update a TLS Secret. Returns False if somebody else has taken it over in the meantime."""
-        current = await self._get(Secret, request.name, request.namespace)
+        current = await or_none(self._client.get(Secret, request.name, request.namespace))
         if is_foreign(current):
             return False
         if current is None:
@@ -80,14 +81,6 @@ class Storage:
                 Secret, request.name, {**contents, "metadata": metadata}, request.namespace, dry_run=dry_run
             )
         return True
-
-    async def _get(self, kind: Any, name: str, namespace: str) -> Any:
-        try:
-            return await self._client.get(kind, name, namespace)
-        except ApiError as error:
-            if error.reason == "NotFound":
-                return None
-            raise
 
 
 def _object(kind: str, name: str, data: dict[str, str]) -> dict[str, Any]:

@@ -33,6 +33,7 @@ from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
 from steersman_common.backups import SCHEDULE_USER, schedule_failure
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger("control.backups")
 
@@ -132,9 +133,7 @@ class BackupScheduler:
         try:
             done, _ = await asyncio.wait((backup, change), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            backup.cancel()
-            change.cancel()
-            await asyncio.gather(backup, change, return_exceptions=True)
+            await cancel_all(backup, change)
         if backup in done:
             await self._finish(status, revision, backup.result(), self._clock.monotonic() - started)
 

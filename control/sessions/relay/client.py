@@ -19,7 +19,7 @@ from control.sessions.sessions import Sessions
 from control.sessions.streams import POLL_INTERVAL_S
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1 import node_pb2
-from steersman_common.cancellation import is_cancelled
+from steersman_common.cancellation import cancel_all, is_cancelled
 
 # The size limit for an agent's message. A larger message could exceed the leader's limit for a batch, which would break
 # all other sessions.
@@ -69,9 +69,7 @@ class RelayClient:
             for number in self._opening:
                 self._settle(number, unavailable("this member has lost its connection to the leader"))
             call.cancel()
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(*tasks)
 
     async def _write(self, call: Any) -> None:
         with suppress(asyncio.InvalidStateError, grpc.aio.AioRpcError):

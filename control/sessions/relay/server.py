@@ -18,6 +18,7 @@ from control.sessions.relay.proxies import ProxyChanges
 from control.transport.rpc import StreamWriter, internal_error
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger(__name__)
 
@@ -50,9 +51,7 @@ class Relays:
             stream.close()
             if self._streams[follower] is stream:
                 self._coordinator.followers.remove(follower)
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(*tasks)
             await writer.drained()
 
     def close_all(self) -> None:
