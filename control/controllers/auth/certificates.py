@@ -107,37 +107,25 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     plan, request = Plan(), view.request
     remaining_s = _remaining_s(request, now)
     if remaining_s <= 0:
-        plan.add(
-            Delete(CertificateSigningRequest, request.name, uid=request.uid),
-            f"delete certificate request {request.name}: it has expired",
-        )
+        plan.add(Delete.of(request), f"delete certificate request {request.name}: it has expired")
         return plan.result()
     plan.again(remaining_s + SLACK_S)
     existing = [_document(condition) for condition in request.status.conditions]
     if view.allowed:
         approved = _condition(APPROVED, "AutoApproved", view.allowed, now)
         plan.add(
-            Patch(
-                CertificateSigningRequest,
-                request.name,
-                {"status": {"conditions": [*existing, approved]}},
-                subresource="approval",
-                uid=request.uid,
-            ),
+            Patch.of(request, {"status": {"conditions": [*existing, approved]}}, subresource="approval"),
             f"certificate request {request.name}: {view.allowed}",
         )
     elif view.problem:
         failed = _condition(FAILED, "SignerValidationFailure", view.problem, now)
         plan.add(
-            UpdateStatus(CertificateSigningRequest, request.name, {"conditions": [*existing, failed]}, uid=request.uid),
+            UpdateStatus.of(request, {"conditions": [*existing, failed]}),
             f"certificate request {request.name} cannot be signed: {view.problem}",
         )
     elif view.certificate:
         issued = base64.b64encode(view.certificate).decode()
-        plan.add(
-            UpdateStatus(CertificateSigningRequest, request.name, {"certificate": issued}, uid=request.uid),
-            f"certificate request {request.name} is approved",
-        )
+        plan.add(UpdateStatus.of(request, {"certificate": issued}), f"certificate request {request.name} is approved")
     return plan.result()
 
 

@@ -41,7 +41,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     if rules == list(role.rules or ()):
         return NOTHING
     reason = f"aggregate the rules of {role.name} from {', '.join(sources) or 'no role'}"
-    return Result((Patch(ClusterRole, role.name, {"rules": rules}, uid=role.uid),), None, (reason,))
+    return Result((Patch.of(role, {"rules": rules}),), None, (reason,))
 
 
 class ClusterRoleAggregationController(Controller[str, View]):

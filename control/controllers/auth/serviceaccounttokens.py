@@ -48,7 +48,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     account, uid = annotations.get(ACCOUNT_NAME, ""), annotations.get(ACCOUNT_UID, "")
     if not view.account_uid or (uid and uid != view.account_uid):
         plan.add(
-            Delete(Secret, secret.name, secret.namespace, uid=secret.uid),
+            Delete.of(secret),
             f"the service account {secret.namespace}/{account} of Secret {secret.name} does not exist",
         )
         return plan.result()
@@ -60,7 +60,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         patch["metadata"] = {"annotations": {ACCOUNT_UID: view.account_uid}}
     if patch:
         plan.add(
-            Patch(Secret, secret.name, patch, secret.namespace, uid=secret.uid),
+            Patch.of(secret, patch),
             f"write the token of service account {account} to Secret {secret.namespace}/{secret.name}",
         )
     return plan.result()

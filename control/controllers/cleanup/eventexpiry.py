@@ -48,10 +48,7 @@ def remaining_s(event: EventAge, now: dt.datetime) -> float:
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001
     """Delete the expired Events, unless they have recurred since the list."""
-    deletions = tuple(
-        Delete(EventAge, event.name, event.namespace, uid=event.uid, revision=event.metadata.revision)
-        for event in view.expired
-    )
+    deletions = tuple(Delete.of(event, revision=event.metadata.revision) for event in view.expired)
     reason = f"{len(deletions)} of {view.count} events were last seen more than {EVENT_TTL_S:g} s ago"
     return Result(deletions, max(view.next_s, MIN_PAUSE_S, view.count * PAUSE_PER_EVENT_S), (reason,))
 

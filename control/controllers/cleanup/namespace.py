@@ -82,19 +82,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     elif FINALIZER in namespace.spec.finalizers:
         finalizers = [name for name in namespace.spec.finalizers if name != FINALIZER]
         plan.add(
-            Patch(
-                Namespace,
-                namespace.name,
-                {"spec": {"finalizers": finalizers}},
-                subresource="finalize",
-                uid=namespace.uid,
-            ),
+            Patch.of(namespace, {"spec": {"finalizers": finalizers}}, subresource="finalize"),
             f"remove the finalizer {FINALIZER} of namespace {namespace.name}: it is empty",
         )
         return plan.result()
     if updated != namespace.status.conditions:
         status = {"phase": "Terminating", "conditions": conditions.documents(updated)}
-        plan.add(UpdateStatus(Namespace, namespace.name, status, uid=namespace.uid))
+        plan.add(UpdateStatus.of(namespace, status))
     return plan.result()
 
 

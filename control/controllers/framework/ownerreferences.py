@@ -78,4 +78,4 @@ def _reference_patch(obj: KubeObject, entry: dict[str, Any], field: str, finaliz
     metadata: dict[str, Any] = {"ownerReferences": [entry]}
     if finalizer:
         metadata[field] = [finalizer]
-    return Patch(type(obj), obj.name, {"metadata": metadata}, obj.namespace, format="strategic", uid=obj.uid)
+    return Patch.of(obj, {"metadata": metadata}, format="strategic")

@@ -76,7 +76,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         )
         patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
         plan.add(
-            Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=event),
+            Patch.of(service, patch, done=event),
             f"{chosen} announces {view.address} for {service.key} (previously: {current or 'no node'})",
         )
     return plan.result()

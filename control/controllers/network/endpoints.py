@@ -55,7 +55,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     if service is None:
         if existing is None or existing.deleting or MANAGED_BY not in existing.metadata.labels:
             return NOTHING
-        delete = Delete(Endpoints, existing.name, existing.namespace, uid=existing.uid)
+        delete = Delete.of(existing)
         return Result((delete,), None, (f"service {existing.key} no longer exists",))
     subsets, truncated = _subsets(view.slices, families_of(service)[0].name)
     labels = {**service.metadata.labels, MANAGED_BY: NAME}
@@ -74,7 +74,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         },
         "subsets": subsets,
     }
-    change = Patch(Endpoints, existing.name, patch, existing.namespace, uid=existing.uid)
+    change = Patch.of(existing, patch)
     return Result((change,), None, (f"the endpoints of service {service.key} changed",))
 
 

@@ -328,7 +328,7 @@ def _port_documents(group: Group) -> list[dict[str, Any]]:
 
 
 def _delete(endpoint_slice: EndpointSlice) -> Delete:
-    return Delete(EndpointSlice, endpoint_slice.name, endpoint_slice.namespace, uid=endpoint_slice.uid)
+    return Delete.of(endpoint_slice)
 
 
 class EndpointSliceController(Controller[NamespacedName, View]):

@@ -64,10 +64,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         if group in desired and group not in reusable:
             reusable[group] = mirror
         else:
-            plan.add(
-                Delete(EndpointSlice, mirror.name, mirror.namespace, uid=mirror.uid),
-                f"delete slice {mirror.name}: {skip_reason or 'no subset has its ports'}",
-            )
+            plan.add(Delete.of(mirror), f"delete slice {mirror.name}: {skip_reason or 'no subset has its ports'}")
     for group, addresses in desired.items():
         assert view.endpoints is not None
         _write(view.endpoints, group, addresses[:ADDRESSES_MAX], reusable.get(group), plan)
@@ -146,7 +143,7 @@ def _write(
         removed_labels = dict.fromkeys(key for key in existing.metadata.labels if key not in labels)
         patch["metadata"] = {"labels": {**removed_labels, **labels}}
     if patch:
-        change = Patch(EndpointSlice, existing.name, patch, existing.namespace, uid=existing.uid)
+        change = Patch.of(existing, patch)
         plan.add(change, f"{endpoints.key} changed")
 
 

@@ -271,7 +271,7 @@ def _replacement(service: Service, entries: Sequence[LoadBalancerIngress], pool:
 
 def _clear_announcer(service: Service) -> Patch:
     patch = {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
-    return Patch(Service, service.name, patch, service.namespace, uid=service.uid)
+    return Patch.of(service, patch)
 
 
 @dataclass(frozen=True, slots=True)

@@ -261,16 +261,7 @@ def _patch(
     status: dict[str, Any] = {"conditions": condition_documents or None}
     if entries != service.status.load_balancer.ingress:
         status["loadBalancer"] = {"ingress": [entry.to_dict() for entry in entries] or None}
-    return Patch(
-        Service,
-        service.name,
-        {"status": status},
-        service.namespace,
-        subresource="status",
-        uid=service.uid,
-        revision=service.metadata.resource_version,
-        done=event,
-    )
+    return Patch.of(service, {"status": status}, subresource="status", done=event, if_unchanged=True)
 
 
 def taken_ports(services: Iterable[Service], nodes: Iterable[Node]) -> dict[str, str]:

@@ -172,13 +172,11 @@ def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
             ).to_dict()
         )
     plan.add(
-        Patch(
-            Node,
-            node.name,
+        Patch.of(
+            node,
             {"status": {"conditions": conditions}},
             format="strategic",
             subresource="status",
-            uid=node.uid,
             done=RecordEvent(reference(node), NORMAL, "NodeNotReady", f"Node {node.name} status is now: NodeNotReady"),
         ),
         f"node {node.name} is lost: no heartbeat for {view.silence:.1f} s, its lease is {view.lease:g} s",
@@ -232,13 +230,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
     changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in removed]
     plan.add(
-        Patch(
-            Node,
-            node.name,
-            {"spec": {"taints": [taint.to_dict() for taint in taints]}},
-            uid=node.uid,
-            revision=node.metadata.resource_version,
-        ),
+        Patch.of(node, {"spec": {"taints": [taint.to_dict() for taint in taints]}}, if_unchanged=True),
         f"taints of node {node.name}: {' '.join(changes)}",
     )
     return taints
@@ -283,11 +275,9 @@ def _mark_pods_unknown(view: View, plan: Plan) -> None:
         return
     status = {"reason": NODE_NOT_READY, "message": f"Node {view.name} is not reporting, so the pod's state is unknown."}
     for pod in pods:
-        revision = pod.metadata.resource_version  # the agent may be back, and its report must win
+        # Only if unchanged: the agent may be back, and its report must win.
         plan.add(
-            Patch(
-                Pod, pod.name, {"status": status}, pod.namespace, subresource="status", uid=pod.uid, revision=revision
-            ),
+            Patch.of(pod, {"status": status}, subresource="status", if_unchanged=True),
             f"the state of pod {pod.key} is unknown: node {view.name} is not reporting",
         )
 

@@ -96,12 +96,10 @@ def out_of_service(pod: Pod, taints: Iterable[Taint]) -> bool:
 def _deletion(pod: Pod, grace: int | None = None) -> Delete:
     pod_ref = ObjectReference(api_version="v1", kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.uid)
     event = RecordEvent(pod_ref, NORMAL, "TaintManagerEviction", f"Marking for deletion Pod {pod.key}")
-    return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, grace=grace, done=event)
+    return Delete.of(pod, grace=grace, done=event)
 
 
 def with_condition(pod: Pod, condition: Condition, event: RecordEvent | None = None) -> Patch:
     """Return a patch that sets a pod's condition, and records `event` on success."""
     change = {"status": {"conditions": [condition.to_dict()]}}
-    return Patch(
-        Pod, pod.name, change, pod.namespace, format="strategic", subresource="status", uid=pod.uid, done=event
-    )
+    return Patch.of(pod, change, format="strategic", subresource="status", done=event)

@@ -64,10 +64,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         if node in view.status_changed:
             _record_outcome(view, attachment, plan)
         if node not in view.pods and not attachment.deleting and _may_detach(view, node, now, plan):
-            plan.add(
-                Delete(VolumeAttachment, attachment.name, uid=attachment.uid),
-                f"no pod on {node} needs {attachment.spec.source.persistent_volume_name}",
-            )
+            plan.add(Delete.of(attachment), f"no pod on {node} needs {attachment.spec.source.persistent_volume_name}")
     volume = view.volume
     if volume.spec.csi is None or (view.driver is not None and not view.driver.spec.attach_required):
         return plan.result()

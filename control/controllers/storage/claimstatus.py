@@ -44,7 +44,7 @@ def sync_status(
     if before.keys() & local.PROBLEMS and not messages.keys() & local.PROBLEMS:
         plan.add(RecordEvent(reference(claim), NORMAL, "VolumeRecovered", f"Volume {volume.name} is usable again"))
     status = {"capacity": capacity, "conditions": conditions or None}
-    plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+    plan.add(UpdateStatus.of(claim, status))
 
 
 def _problems(volume: PersistentVolume, node: Node | None) -> dict[str, str]:

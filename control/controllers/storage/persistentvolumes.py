@@ -142,7 +142,7 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
             }
             if volume.spec.volume_attributes_class_name:
                 status["currentVolumeAttributesClassName"] = volume.spec.volume_attributes_class_name
-            plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+            plan.add(UpdateStatus.of(claim, status))
         elif is_local(volume) and requested_size(claim) <= size(volume):
             sync_status(claim, volume, view.node, now, plan)
         else:
@@ -155,17 +155,14 @@ def _expand(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) 
     """Expand a claim to its requested size. A local volume's node resizes it, and then reports the new size."""
     if requested_size(claim) > size(volume) and is_local(volume):
         capacity = {"storage": claim.spec.resources.requests["storage"]}
-        plan.add(
-            Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid),
-            f"expand {claim.key}",
-        )
+        plan.add(Patch.of(volume, {"spec": {"capacity": capacity}}), f"expand {claim.key}")
     elif volume.spec.csi is not None:  # the CSI resizer expands the volume, and nodes report the new size
         if requested_size(claim) > size(volume):
             text = "waiting for an external controller to expand this PVC"
             plan.add(RecordEvent(reference(claim), NORMAL, "ExternalExpanding", text))
     elif claim.status.capacity != volume.spec.capacity:
         status = {"capacity": dict(volume.spec.capacity)}
-        plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+        plan.add(UpdateStatus.of(claim, status))
 
 
 def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
@@ -182,10 +179,7 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         if BOUND_BY in chosen.metadata.annotations:
             annotations[BOUND_BY] = "yes"
         patch = {"metadata": {"annotations": annotations}, "spec": {"volumeName": chosen.name}}
-        plan.add(
-            Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid),
-            f"{chosen.name} is bound to {claim.key}",
-        )
+        plan.add(Patch.of(claim, patch), f"{chosen.name} is bound to {claim.key}")
         return
     fitting = [volume for volume in reserved if not unfit(volume, claim)]
     skip_free_volumes = view.waits or claim.spec.data_source is not None
@@ -202,10 +196,7 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         )
     elif view.waits and view.placed:
         selection = {"metadata": {"annotations": {SELECTED_NODE: view.placed}}}
-        plan.add(
-            Patch(PersistentVolumeClaim, claim.name, selection, claim.namespace, uid=claim.uid),
-            "its pod is already on a node",
-        )
+        plan.add(Patch.of(claim, selection), "its pod is already on a node")
     elif view.waits:
         text = "waiting for first consumer to be created before binding"
         plan.add(RecordEvent(reference(claim), NORMAL, "WaitForFirstConsumer", text))
@@ -213,7 +204,7 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         provision(claim, view.storage_class, view.node, view.original, plan)
     elif _may_get_class(claim) and view.default_class:
         chosen_class = {"spec": {"storageClassName": view.default_class}}
-        change = Patch(PersistentVolumeClaim, claim.name, chosen_class, claim.namespace, uid=claim.uid)
+        change = Patch.of(claim, chosen_class)
         plan.add(change, f"{view.default_class} is now the default storage class")
     elif not claim.spec.storage_class_name:
         text = "no persistent volumes available for this claim and no storage class is set"
@@ -249,7 +240,7 @@ def _bind(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: boo
     patch: dict[str, Any] = {"spec": {"claimRef": claim_reference(claim)}}
     if chosen:
         patch["metadata"] = {"annotations": {BOUND_BY: "yes"}}
-    return Patch(PersistentVolume, volume.name, patch, uid=volume.uid, revision=volume.metadata.resource_version)
+    return Patch.of(volume, patch, if_unchanged=True)
 
 
 # --- volumes --------------------------------------------------------------------------------------------------------
@@ -274,7 +265,7 @@ def _reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, pl
     elif phase != volume.status.phase:
         _set_phase(volume, phase, now, plan)
     elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
-        plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} has been deleted")
+        plan.add(Delete.of(volume), f"the claim of {volume.name} has been deleted")
 
 
 def _record_for_trash(volume: PersistentVolume, view: View, plan: Plan) -> None:
@@ -285,7 +276,7 @@ def _record_for_trash(volume: PersistentVolume, view: View, plan: Plan) -> None:
         if period != volume.metadata.annotations.get(CLASS_PERIOD):
             annotations[CLASS_PERIOD] = period
     if annotations:
-        plan.add(Patch(PersistentVolume, volume.name, {"metadata": {"annotations": annotations}}, uid=volume.uid))
+        plan.add(Patch.of(volume, {"metadata": {"annotations": annotations}}))
 
 
 def _needs_manual_reclaim(volume: PersistentVolume) -> bool:
@@ -304,18 +295,18 @@ def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Pla
         )
         status |= {"reason": f"VolumeFailed{verb}", "message": text}
         plan.add(RecordEvent(reference(volume), WARNING, f"VolumeFailed{verb}", text))
-    change = UpdateStatus(PersistentVolume, volume.name, status, uid=volume.uid)
+    change = UpdateStatus.of(volume, status)
     plan.add(change, f"{volume.name} is {phase}")
 
 
 def _claim_phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
-    return UpdateStatus(PersistentVolumeClaim, claim.name, {"phase": phase}, claim.namespace, uid=claim.uid)
+    return UpdateStatus.of(claim, {"phase": phase})
 
 
 def _remove_finalizer(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
     remaining = [name for name in obj.metadata.finalizers if name != finalizer]
     patch = {"metadata": {"finalizers": remaining}}
-    return Patch(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=obj.metadata.resource_version)
+    return Patch.of(obj, patch, if_unchanged=True)
 
 
 class PersistentVolumeController(Controller[Key, View]):

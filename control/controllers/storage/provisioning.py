@@ -58,7 +58,7 @@ def provision(
     else:
         if claim.metadata.annotations.get(PROVISIONER_ANNOTATIONS[0]) != provisioner:
             patch = {"metadata": {"annotations": dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}}
-            plan.add(Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid))
+            plan.add(Patch.of(claim, patch))
         text = (
             f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually "
             "by the system administrator. "
@@ -130,7 +130,7 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
 def _clear_selected_node(claim: PersistentVolumeClaim) -> Patch:
     """Let the scheduler choose another node."""
     patch: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
-    return Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid)
+    return Patch.of(claim, patch)
 
 
 def volume_for(

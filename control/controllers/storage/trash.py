@@ -154,7 +154,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             forget = _delete(trashed) if trashed.state == RESTORING else _set_erasable(trashed, erasable=False)
             plan.add(forget, f"{trashed.name} has a PersistentVolume again")
     elif view.node not in ("", trashed.spec.node):
-        plan.add(Patch(TrashedVolume, trashed.name, {"spec": {"node": view.node}}, uid=trashed.uid))
+        plan.add(Patch.of(trashed, {"spec": {"node": view.node}}))
     elif trashed.deleting:
         if not view.node and not trashed.is_shared:
             plan.add(_set_erasable(trashed, erasable=False), f"the node of {trashed.name} has left the cluster")
@@ -169,7 +169,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     elif (remaining_s := _remaining_s(trashed, view.age_s, now)) > 0:
         if view.age_s >= _saved_age_s(trashed) + SAVE_AGE_S:
             patch = {"metadata": {"annotations": {AGE: str(int(view.age_s))}}}
-            plan.add(Patch(TrashedVolume, trashed.name, patch, uid=trashed.uid))
+            plan.add(Patch.of(trashed, patch))
         return Result(plan.result().intents, requeue_after=min(remaining_s, SAVE_AGE_S))
     else:
         plan.add(_delete(trashed), f"{trashed.name} has expired")

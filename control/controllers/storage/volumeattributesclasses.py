@@ -35,22 +35,16 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Keep a finalizer on a class, and remove it when nothing uses the class."""
     plan, attributes_class = Plan(), view.attributes_class
-    has_finalizer, revision = (
-        FINALIZER in attributes_class.metadata.finalizers,
-        attributes_class.metadata.resource_version,
-    )
+    has_finalizer = FINALIZER in attributes_class.metadata.finalizers
     if not attributes_class.deleting and not has_finalizer:
         patch = {"metadata": {"finalizers": [*attributes_class.metadata.finalizers, FINALIZER]}}
-        plan.add(
-            Patch(VolumeAttributesClass, attributes_class.name, patch, uid=attributes_class.uid, revision=revision)
-        )
+        plan.add(Patch.of(attributes_class, patch, if_unchanged=True))
     elif attributes_class.deleting and has_finalizer and not view.used:
         patch = {
             "metadata": {"finalizers": [name for name in attributes_class.metadata.finalizers if name != FINALIZER]}
         }
         plan.add(
-            Patch(VolumeAttributesClass, attributes_class.name, patch, uid=attributes_class.uid, revision=revision),
-            f"no claim or volume uses {attributes_class.name}",
+            Patch.of(attributes_class, patch, if_unchanged=True), f"no claim or volume uses {attributes_class.name}"
         )
     return plan.result()
 

@@ -204,11 +204,8 @@ def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
 
 def _delete(cron_job: CronJob, job: Job) -> Delete:
     event_ref = reference(cron_job)
-    return Delete(
-        Job,
-        job.name,
-        job.namespace,
-        uid=job.uid,
+    return Delete.of(
+        job,
         propagation="Background",
         done=RecordEvent(event_ref, NORMAL, "SuccessfulDelete", f"Deleted job {job.name}"),
         failed=RecordEvent(event_ref, WARNING, "FailedDelete", f"Error deleting job {job.name}: "),
@@ -269,7 +266,7 @@ def _update_status(
         "lastScheduleTime": new.last_schedule_time,
         "lastSuccessfulTime": new.last_successful_time,
     }
-    plan.add(UpdateStatus(CronJob, cron_job.name, status, cron_job.namespace, uid=cron_job.uid))
+    plan.add(UpdateStatus.of(cron_job, status))
 
 
 def _active_reference(cron_job: CronJob, job: Job) -> ObjectReference:

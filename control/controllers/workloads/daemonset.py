@@ -257,7 +257,7 @@ def _write_status(state: _Round, collisions: int) -> None:
         collision_count=collisions or None,
     )
     if new != ds.status:
-        state.plan.add(UpdateStatus(DaemonSet, ds.name, _document(new), ds.namespace, uid=ds.uid))
+        state.plan.add(UpdateStatus.of(ds, _document(new)))
 
 
 def _document(status: DaemonSetStatus) -> dict[str, Any]:

@@ -314,7 +314,7 @@ def _sync_new_replica_set(current: _Round) -> None:
     if new.spec.min_ready_seconds != deployment.spec.min_ready_seconds:
         patch["spec"] = {"minReadySeconds": deployment.spec.min_ready_seconds}
     if patch:
-        current.plan.add(Patch(ReplicaSet, new.name, patch, new.namespace, uid=new.uid))
+        current.plan.add(Patch.of(new, patch))
     current.draft.existing = new.name
     _write_revision(deployment, revision, current.plan)
 
@@ -323,9 +323,7 @@ def _write_revision(deployment: Deployment, revision: int, plan: Plan) -> None:
     if rollout.revision(deployment.metadata.annotations) != revision:
         patch = {"metadata": {"annotations": {rollout.REVISION: str(revision)}}}
         # Patch through the status subresource, so that the Deployment's generation does not change.
-        plan.add(
-            Patch(Deployment, deployment.name, patch, deployment.namespace, subresource="status", uid=deployment.uid)
-        )
+        plan.add(Patch.of(deployment, patch, subresource="status"))
 
 
 # --- writing ---
@@ -356,7 +354,7 @@ def _write_sizes(current: _Round) -> None:
             direction = "up" if size > rs.spec.replicas else "down"
             reason = f"Scaled {direction} replica set {rs.name} from {rs.spec.replicas} to {size}"
             scaled_event = RecordEvent(reference(deployment), NORMAL, "ScalingReplicaSet", reason)
-        current.plan.add(Patch(ReplicaSet, rs.name, patch, rs.namespace, uid=rs.uid, done=scaled_event), reason)
+        current.plan.add(Patch.of(rs, patch, done=scaled_event), reason)
 
 
 def _delete_old_revisions(current: _Round) -> None:
@@ -378,7 +376,7 @@ def _delete_old_revisions(current: _Round) -> None:
     idle.sort(key=lambda rs: rollout.revision(rs.metadata.annotations))
     for rs in idle[: max(surplus, 0)]:
         current.plan.add(
-            Delete(ReplicaSet, rs.name, rs.namespace, uid=rs.uid, propagation="Background"),
+            Delete.of(rs, propagation="Background"),
             f"delete ReplicaSet {rs.name}: revisionHistoryLimit is {deployment.spec.revision_history_limit}",
         )
 

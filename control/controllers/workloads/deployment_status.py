@@ -56,7 +56,7 @@ def write_status(
     status = msgspec.structs.replace(counts, conditions=current)
     _requeue_at_deadline(deployment, status, now, plan)
     if status != deployment.status:
-        plan.add(UpdateStatus(Deployment, deployment.name, document(status), deployment.namespace, uid=deployment.uid))
+        plan.add(UpdateStatus.of(deployment, document(status)))
 
 
 def document(status: DeploymentStatus) -> dict[str, Any]:

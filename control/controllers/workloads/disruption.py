@@ -83,15 +83,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         others = [entry.to_dict() for entry in budget.status.conditions if entry.type != condition["type"]]
         patch["conditions"] = [*others, condition]
     plan.add(
-        Patch(
-            PodDisruptionBudget,
-            budget.name,
-            {"status": patch},
-            budget.namespace,
-            subresource="status",
-            uid=budget.uid,
-            revision=budget.metadata.resource_version,
-        ),
+        Patch.of(budget, {"status": patch}, subresource="status", if_unchanged=True),
         f"{healthy} of {expected} pods are healthy and {desired} are required: {allowed} disruptions are allowed",
     )
     return plan.result()

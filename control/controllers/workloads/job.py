@@ -315,7 +315,7 @@ def _desired_active(state: _Round) -> int:
 
 def _untrack(pod: Pod) -> Patch:
     patch = {"metadata": {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}}
-    return Patch(Pod, pod.name, patch, pod.namespace, format="strategic", uid=pod.uid)
+    return Patch.of(pod, patch, format="strategic")
 
 
 # --- status ---------------------------------------------------------------------------------------------------------
@@ -345,7 +345,7 @@ def _update_status(state: _Round, ending: Ending | None) -> None:
     elif not job.deleting:
         status = msgspec.structs.replace(status, conditions=_suspension(job, now, plan))
     if status != job.status:
-        plan.add(UpdateStatus(Job, job.name, _document(status), job.namespace, uid=job.uid))
+        plan.add(UpdateStatus.of(job, _document(status)))
 
 
 def _advance_counting(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPods, tuple[int, int]]:

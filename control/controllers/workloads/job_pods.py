@@ -42,7 +42,7 @@ def has_restarted(pod: Pod) -> bool:
 def stop_pod(pod: Pod, reason: str) -> Patch:
     """Make the node stop a pod. Unlike a deleted pod, it stays as Failed and keeps its logs."""
     patch = {"metadata": {"annotations": {JOB_FAILED: reason}}, "spec": {"activeDeadlineSeconds": 1}}
-    return Patch(Pod, pod.name, patch, pod.namespace, uid=pod.uid)
+    return Patch.of(pod, patch)
 
 
 def is_stopped(pod: Pod) -> bool:

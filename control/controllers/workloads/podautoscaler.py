@@ -156,7 +156,7 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     }
     if outcome.replicas is not None:
         document["lastScaleTime"] = rfc3339(now)
-    plan.add(UpdateStatus(HorizontalPodAutoscaler, autoscaler.name, document, autoscaler.namespace, uid=autoscaler.uid))
+    plan.add(UpdateStatus.of(autoscaler, document))
 
 
 def kind_of(target: CrossVersionObjectReference) -> str:

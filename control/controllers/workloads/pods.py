@@ -73,11 +73,8 @@ def create_pod(owner: KubeObject, document: Document) -> Create:
 def delete_pod(owner: KubeObject, pod: Pod) -> Delete:
     """Delete exactly that pod, and record an event on its owner."""
     owner_ref = reference(owner)
-    return Delete(
-        Pod,
-        pod.name,
-        pod.namespace,
-        uid=pod.uid,
+    return Delete.of(
+        pod,
         done=RecordEvent(owner_ref, NORMAL, "SuccessfulDelete", f"Deleted pod: {pod.name}"),
         failed=RecordEvent(owner_ref, WARNING, "FailedDelete", f"Error deleting pod {pod.name}: "),
     )

@@ -135,7 +135,7 @@ def _update_status(view: View, states: Mapping[PodState, int], now: dt.datetime,
         status["terminatingReplicas"] = new_status.terminating_replicas
     if new_status.conditions or rs.status.conditions:
         status["conditions"] = conditions.documents(new_status.conditions)
-    plan.add(UpdateStatus(type(rs), rs.name, status, rs.namespace, uid=rs.uid))
+    plan.add(UpdateStatus.of(rs, status))
 
 
 def _conditions(view: View, now: dt.datetime) -> tuple[Any, ...]:

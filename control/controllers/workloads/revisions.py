@@ -93,10 +93,7 @@ def record(
         current = max(matching, key=lambda revision: revision.revision)
         if current.revision < newest:
             patch = {"revision": newest + 1}
-            plan.add(
-                Patch(ControllerRevision, current.name, patch, current.namespace, uid=current.uid),
-                f"revision {current.revision} is current again",
-            )
+            plan.add(Patch.of(current, patch), f"revision {current.revision} is current again")
         digest = current.metadata.labels.get(HASH_LABEL, current.name)
         return History(current.name, digest, owner.status.collision_count or 0, tuple(owned))
     collisions = owner.status.collision_count or 0
@@ -145,6 +142,6 @@ def clean_up(owner: StatefulSet | DaemonSet, history: History, in_use: Container
     ]
     for revision in old[: max(len(old) - owner.spec.revision_history_limit, 0)]:
         plan.add(
-            Delete(ControllerRevision, revision.name, revision.namespace, uid=revision.uid),
+            Delete.of(revision),
             f"delete revision {revision.revision}: revisionHistoryLimit is {owner.spec.revision_history_limit}",
         )

@@ -188,7 +188,7 @@ def _replace_finished(state: _Round, pod: Pod) -> None:
 def _ensure_name_label(pod: Pod, plan: Plan) -> None:
     """Label an adopted pod with its name: Services for single pods select by it."""
     if pod.metadata.labels.get(POD_NAME) != pod.name:
-        plan.add(Patch(Pod, pod.name, {"metadata": {"labels": {POD_NAME: pod.name}}}, pod.namespace, uid=pod.uid))
+        plan.add(Patch.of(pod, {"metadata": {"labels": {POD_NAME: pod.name}}}))
 
 
 def _scale_down(state: _Round) -> bool:
@@ -269,7 +269,7 @@ def _write_status(state: _Round) -> None:
         replaced = {"current_revision": new.update_revision, "current_replicas": new.updated_replicas}
         new = msgspec.structs.replace(new, **replaced)
     if new != sts.status:
-        state.plan.add(UpdateStatus(StatefulSet, sts.name, _document(new), sts.namespace, uid=sts.uid))
+        state.plan.add(UpdateStatus.of(sts, _document(new)))
 
 
 def _document(status: StatefulSetStatus) -> dict[str, Any]:

@@ -89,7 +89,7 @@ def create_pod(sts: StatefulSet, document: Document) -> Create:
 
 def delete_pod(sts: StatefulSet, pod: Pod) -> Delete:
     done, failed = _events(sts, "delete", f"Pod {pod.name} in StatefulSet {sts.name}")
-    return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, done=done, failed=failed)
+    return Delete.of(pod, done=done, failed=failed)
 
 
 def _events(sts: StatefulSet, verb: str, subject: str) -> tuple[RecordEvent, RecordEvent]:
@@ -147,7 +147,7 @@ def sync_claims(sts: StatefulSet, pods: Mapping[int, Pod], existing: Claims, pla
             handed_over.add(ordinal)
         if patch := owners | _expansion_patch(claim, template):
             _, failed = _events(sts, "update", f"Claim {claim.name} in StatefulSet {sts.name}")
-            change = Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid, failed=failed)
+            change = Patch.of(claim, patch, failed=failed)
             plan.add(change, f"update claim {claim.name} to match its StatefulSet")
     return handed_over
 

@@ -72,6 +72,12 @@ class Patch:
     done: RecordEvent | None = None
     failed: RecordEvent | None = None
 
+    @classmethod
+    def of(cls, obj: KubeObject, patch: Any, *, if_unchanged: bool = False, **options: Any) -> Patch:
+        """Patch `obj`, but no later object with its name. With `if_unchanged`, patch only this version of it."""
+        revision = obj.metadata.resource_version if if_unchanged else ""
+        return cls(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=revision, **options)
+
     @property
     def kind_name(self) -> str:
         return kind_name(self.kind)
@@ -86,6 +92,10 @@ class UpdateStatus:
     status: dict[str, Any]
     namespace: str = ""
     uid: str = ""
+
+    @classmethod
+    def of(cls, obj: KubeObject, status: dict[str, Any]) -> UpdateStatus:
+        return cls(type(obj), obj.name, status, obj.namespace, obj.uid)
 
     @property
     def kind_name(self) -> str:
@@ -105,6 +115,11 @@ class Delete:
     propagation: str = ""
     done: RecordEvent | None = None
     failed: RecordEvent | None = None
+
+    @classmethod
+    def of(cls, obj: KubeObject, **options: Any) -> Delete:
+        """Delete `obj`, but no later object with its name."""
+        return cls(type(obj), obj.name, obj.namespace, obj.uid, **options)
 
     @property
     def kind_name(self) -> str:
