@@ -25,7 +25,7 @@ from msgspec import field
 
 from control.ca.certificates import CertificateError, RequestedSubject, requested_subject
 from control.ca.identity import NODE_PREFIX, NODES
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman._wallclock import elapsed_s, is_future
 from steersman.clock import rfc3339
@@ -241,11 +241,7 @@ class CertificateController(Controller[str, View]):
         self._sign = options.sign
 
     def watch(self, enqueue: Enqueue) -> None:
-        def changed(old: Any, new: Any) -> None:  # noqa: ARG001
-            if new is not None:
-                enqueue(new.name, new.metadata.revision)
-
-        self._requests.subscribe(changed)
+        enqueue_changed(self._requests, enqueue, lambda request: [request.name])
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         request: CertificateSigningRequest | None = self._requests.get("", key)

@@ -10,7 +10,7 @@ import datetime as dt
 from dataclasses import dataclass
 from typing import Any
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from control.views.kinds import ClusterRole
 from steersman._reconciliation.intents import NOTHING, Failure, Patch, Result
 from steersman.selectors import from_label_selector
@@ -54,14 +54,10 @@ class ClusterRoleAggregationController(Controller[str, View]):
         self._roles = context.cache(ClusterRole)
 
     def watch(self, enqueue: Enqueue) -> None:
-        def changed(old: ClusterRole | None, new: ClusterRole | None) -> None:
-            role = new or old
-            assert role is not None
-            for other in self._roles.list():
-                if other.aggregation_rule is not None:
-                    enqueue(other.name, role.metadata.revision)
+        def aggregated(_changed: ClusterRole) -> list[str]:
+            return [role.name for role in self._roles.list() if role.aggregation_rule is not None]
 
-        self._roles.subscribe(changed)
+        enqueue_changed(self._roles, enqueue, aggregated)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         role = self._roles.get("", key)

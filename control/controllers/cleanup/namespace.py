@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from control.controllers.framework import conditions
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from control.controllers.framework.informers import Informer
 from steersman import ApiError
 from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
@@ -148,11 +148,7 @@ class NamespaceController(Controller[str, View]):
         self._informers = context.informers
 
     def watch(self, enqueue: Enqueue) -> None:
-        def changed(old: Namespace | None, new: Namespace | None) -> None:  # noqa: ARG001
-            if new is not None and new.deleting:
-                enqueue(new.name, new.metadata.revision)
-
-        self._namespaces.subscribe(changed)
+        enqueue_changed(self._namespaces, enqueue, lambda namespace: [namespace.name] if namespace.deleting else [])
         self._informers.subscribe(partial(self._watch, enqueue))
 
     def _watch(self, enqueue: Enqueue, informer: Informer) -> None:

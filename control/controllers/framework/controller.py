@@ -27,7 +27,7 @@ from __future__ import annotations
 
 import datetime as dt
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, Protocol, TypeVar
 
@@ -108,12 +108,15 @@ class Controller(ABC, Generic[Key, View]):
         """Return the intents that move the view towards the desired state. This must have no side effects."""
 
 
-def enqueue_changed(cache: Cache[Any], enqueue: Enqueue) -> None:
-    """Enqueue the (namespace, name) of every object that is created, updated or deleted."""
+def enqueue_changed(
+    cache: Cache[K], enqueue: Enqueue, keys: Callable[[K], Iterable[Hashable]] = lambda obj: [(obj.namespace, obj.name)]
+) -> None:
+    """Enqueue the `keys` of every object that is created, updated or deleted: by default, its (namespace, name)."""
 
-    def changed(old: KubeObject | None, new: KubeObject | None) -> None:
+    def changed(old: K | None, new: K | None) -> None:
         obj = new or old
         assert obj is not None
-        enqueue((obj.namespace, obj.name), cache.change_revision)
+        for key in keys(obj):
+            enqueue(key, cache.change_revision)
 
     cache.subscribe(changed)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import SHARED_MODES
@@ -162,12 +162,6 @@ class AttachDetachController(Controller[str, View]):
         self._reported: dict[str, tuple[bool, str]] = {}  # by UID: the last reported (attached, error)
 
     def watch(self, enqueue: Enqueue) -> None:
-        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-            volume = new or old
-            assert volume is not None
-            if volume.spec.csi is not None:
-                enqueue(volume.name, self._volumes.change_revision)
-
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             before = set(_claims(old) if old is not None else ())
             after = set(_claims(new) if new is not None else ())
@@ -195,19 +189,16 @@ class AttachDetachController(Controller[str, View]):
                 for attachment in self._attachments.by_index("node", node.name):
                     enqueue(attachment.spec.source.persistent_volume_name, self._nodes.change_revision)
 
-        def driver_changed(old: CSIDriver | None, new: CSIDriver | None) -> None:
-            driver = new or old
-            assert driver is not None
-            for volume in self._volumes.list():
-                if volume.spec.csi is not None and volume.spec.csi.driver == driver.name:
-                    enqueue(volume.name, self._drivers.change_revision)
+        def volumes_of(driver: CSIDriver) -> list[str]:
+            volumes = self._volumes.list()
+            return [volume.name for volume in volumes if volume.spec.csi and volume.spec.csi.driver == driver.name]
 
-        self._volumes.subscribe(volume_changed)
+        enqueue_changed(self._volumes, enqueue, lambda volume: [volume.name] if volume.spec.csi else [])
         self._pods.subscribe(pod_changed)
         self._claims.subscribe(claim_changed)
         self._attachments.subscribe(attachment_changed)
         self._nodes.subscribe(node_changed)
-        self._drivers.subscribe(driver_changed)
+        enqueue_changed(self._drivers, enqueue, volumes_of)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         volume = self._volumes.get("", key)

@@ -19,6 +19,7 @@ controllers.
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -327,22 +328,16 @@ class PersistentVolumeController(Controller[Key, View]):
         self._pod_nodes: dict[Key, str] = {}  # by claim: the node of a pod that names it
 
     def watch(self, enqueue: Enqueue) -> None:
-        def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
-            claim = new or old
-            assert claim is not None
-            cause = self._claims.change_revision
-            enqueue((claim.namespace, claim.name), cause)
+        def claim_and_volume(claim: PersistentVolumeClaim) -> Iterator[Key]:
+            yield claim.namespace, claim.name
             if claim.spec.volume_name:
-                enqueue(("", claim.spec.volume_name), cause)
+                yield "", claim.spec.volume_name
 
-        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-            volume = new or old
-            assert volume is not None
-            cause = self._volumes.change_revision
-            enqueue(("", volume.name), cause)
+        def volume_and_claims(volume: PersistentVolume) -> Iterator[Key]:
+            yield "", volume.name
             for claim in self._claims.list():
                 if not claim.spec.volume_name or claim.spec.volume_name == volume.name:
-                    enqueue((claim.namespace, claim.name), cause)
+                    yield claim.namespace, claim.name
 
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             pod = new or old
@@ -383,8 +378,8 @@ class PersistentVolumeController(Controller[Key, View]):
         enqueue_changed(self._trash, enqueue)
         self._nodes.subscribe(node_changed)
         self._classes.subscribe(class_changed)
-        self._claims.subscribe(claim_changed)
-        self._volumes.subscribe(volume_changed)
+        enqueue_changed(self._claims, enqueue, claim_and_volume)
+        enqueue_changed(self._volumes, enqueue, volume_and_claims)
         self._pods.subscribe(pod_changed)
 
     def _record_pod_node(self, claim: Key, pod: Pod | None, enqueue: Enqueue) -> None:

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from control.controllers.storage.provisioning import claim_reference
 from steersman import AsyncClient
 from steersman._mergepatch import merge_patch
@@ -249,11 +249,6 @@ class TrashController(Controller[str, View]):
                 self._trashed_at.pop(trashed.uid, None)
             enqueue(trashed.name, self._trash.change_revision)
 
-        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-            volume = new or old
-            assert volume is not None
-            enqueue(volume.name, self._volumes.change_revision)
-
         def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
             for claim in filter(None, (old, new)):
                 for name in _requested_volume(claim):
@@ -265,7 +260,7 @@ class TrashController(Controller[str, View]):
                     enqueue(trashed.name, self._nodes.change_revision)
 
         self._trash.subscribe(trash_changed)
-        self._volumes.subscribe(volume_changed)
+        enqueue_changed(self._volumes, enqueue, lambda volume: [volume.name])
         self._claims.subscribe(claim_changed)
         self._nodes.subscribe(node_changed)
 

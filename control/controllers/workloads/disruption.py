@@ -18,7 +18,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.controller import (
+    Controller,
+    ControllerContext,
+    Enqueue,
+    NamespacedName,
+    enqueue_changed,
+)
 from control.controllers.workloads.rollout import scaled
 from control.views.kinds import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
@@ -163,10 +169,6 @@ class DisruptionController(Controller[NamespacedName, View]):
         self._scaled: dict[str, Cache[Any]] = {view.KIND: context.cache(view) for view in SCALED}
 
     def watch(self, enqueue: Enqueue) -> None:
-        def budget_changed(_old: PodDisruptionBudget | None, new: PodDisruptionBudget | None) -> None:
-            if new is not None:
-                enqueue((new.namespace, new.name), new.metadata.revision)
-
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             pod = new or old
             assert pod is not None
@@ -185,7 +187,7 @@ class DisruptionController(Controller[NamespacedName, View]):
             for budget in self._budgets.list(new.namespace):
                 enqueue((budget.namespace, budget.name), new.metadata.revision)
 
-        self._budgets.subscribe(budget_changed)
+        enqueue_changed(self._budgets, enqueue)
         self._pods.subscribe(pod_changed)
         for cache in (self._deployments, *self._scaled.values()):
             cache.subscribe(scale_changed)

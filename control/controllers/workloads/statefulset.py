@@ -310,14 +310,12 @@ class StatefulSetController(Controller[NamespacedName, View]):
         self._pods.watch(enqueue)
         self._revisions.watch(enqueue)
 
-        def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
-            changed = new or old
-            assert changed is not None
-            for sts in self._sets.list(changed.namespace):
-                if is_claim_of(sts, changed.name):
-                    enqueue((sts.namespace, sts.name), self._claims.change_revision)
+        def sets_of(claim: PersistentVolumeClaim) -> Iterator[NamespacedName]:
+            for sts in self._sets.list(claim.namespace):
+                if is_claim_of(sts, claim.name):
+                    yield sts.namespace, sts.name
 
-        self._claims.subscribe(claim_changed)
+        enqueue_changed(self._claims, enqueue, sets_of)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         sts = self._sets.get(*key)
