@@ -25,6 +25,13 @@ from steersman._wallclock import is_future
 
 DEFAULT_DOWN_WINDOW: Final = dt.timedelta(seconds=300)  # outlasts short dips in traffic
 
+# The values of `Decision.limited`.
+TOO_MANY = True, "TooManyReplicas", "the desired replica count is more than the maximum replica count"
+TOO_FEW = True, "TooFewReplicas", "the desired replica count is less than the minimum replica count"
+UP_LIMITED = True, "ScaleUpLimit", "the desired replica count is increasing faster than the maximum scale rate"
+DOWN_LIMITED = True, "ScaleDownLimit", "the desired replica count is decreasing faster than the maximum scale rate"
+WITHIN_RANGE = False, "DesiredWithinRange", "the desired count is within the acceptable range"
+
 Select = Literal["Max", "Min", "Disabled"]
 
 
@@ -109,47 +116,17 @@ def decide(
     if current > high or current < low:
         # The bounds changed, or a user scaled the target. Correct the count at once, regardless of the metrics.
         stable = ("SucceededRescale", "the replica count was brought within minReplicas and maxReplicas")
-        too_many = current > high
-        violation = (
-            ("TooManyReplicas", "more than the maximum") if too_many else ("TooFewReplicas", "less than the minimum")
-        )
-        return Decision(high if too_many else low, stable, (True, violation[0], _bound_message(violation[1])))
+        return Decision(high, stable, TOO_MANY) if current > high else Decision(low, stable, TOO_FEW)
     stabilized, stable = _stabilised(current, desired, recommendations, now, up, down)
     if stabilized > current:
         allowed = max(current, _ceiling(current, changes, now, up))
         if stabilized > min(allowed, high):
-            if allowed < high:
-                return Decision(
-                    allowed,
-                    stable,
-                    (
-                        True,
-                        "ScaleUpLimit",
-                        "the desired replica count is increasing faster than the maximum scale rate",
-                    ),
-                )
-            return Decision(high, stable, (True, "TooManyReplicas", _bound_message("more than the maximum")))
+            return Decision(allowed, stable, UP_LIMITED) if allowed < high else Decision(high, stable, TOO_MANY)
     elif stabilized < current:
         allowed = min(current, _floor(current, changes, now, down))
         if stabilized < max(allowed, low):
-            if allowed > low:
-                return Decision(
-                    allowed,
-                    stable,
-                    (
-                        True,
-                        "ScaleDownLimit",
-                        "the desired replica count is decreasing faster than the maximum scale rate",
-                    ),
-                )
-            return Decision(low, stable, (True, "TooFewReplicas", _bound_message("less than the minimum")))
-    if stabilized > high:
-        return Decision(high, stable, (True, "TooManyReplicas", _bound_message("more than the maximum")))
-    if stabilized < low:
-        return Decision(low, stable, (True, "TooFewReplicas", _bound_message("less than the minimum")))
-    return Decision(
-        stabilized, stable, (False, "DesiredWithinRange", "the desired count is within the acceptable range")
-    )
+            return Decision(allowed, stable, DOWN_LIMITED) if allowed > low else Decision(low, stable, TOO_FEW)
+    return Decision(stabilized, stable, WITHIN_RANGE)
 
 
 def still_needed(
@@ -222,7 +199,3 @@ def _replicas_at_period_start(
     current: int, changes: Sequence[ScaleEvent], now: dt.datetime, period: dt.timedelta
 ) -> int:
     return current - sum(change.pods for change in changes if change.at > now - period)
-
-
-def _bound_message(comparison: str) -> str:
-    return f"the desired replica count is {comparison} replica count"

@@ -22,7 +22,10 @@ PodNames = Callable[[str, Selector], Iterable[str]]
 
 
 class ClusterSources:
-    """The implementation of `sources.Sources` for a running cluster.
+    """Every kind of metric that an autoscaler can name.
+
+    A source that has no value raises `UnusableMetricError`, whose message appears in the autoscaler's conditions. Values
+    are in thousandths of the metric's unit.
 
     Args:
         metrics_cache: the usage samples that agents send to the leader.

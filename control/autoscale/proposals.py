@@ -67,37 +67,28 @@ def propose(
     if source is None:
         raise UnusableMetricError(f"the metric of type {metric.type!r} has no source of that type")
     target: MetricTarget = source.target
-    match metric.type:
-        case "Resource" | "ContainerResource":
-            if target.average_utilization is not None:
-                return by_utilization(
-                    scale.spec_replicas,
-                    target.average_utilization,
-                    measured.pods,
-                    measured.samples,
-                    now,
-                    resource=source.name,
-                    container=source.container,
-                    tolerances=tolerances,
-                )
-            return by_average(
-                scale.spec_replicas,
-                _millis(target.average_value),
-                measured.pods,
-                measured.samples,
-                now,
-                resource=source.name,
-                tolerances=tolerances,
-            )
-        case "Pods":
-            return by_average(
-                scale.spec_replicas,
-                _millis(target.average_value),
-                measured.pods,
-                measured.samples,
-                now,
-                tolerances=tolerances,
-            )
+    is_resource = metric.type in ("Resource", "ContainerResource")
+    if is_resource and target.average_utilization is not None:
+        return by_utilization(
+            scale.spec_replicas,
+            target.average_utilization,
+            measured.pods,
+            measured.samples,
+            now,
+            resource=source.name,
+            container=source.container,
+            tolerances=tolerances,
+        )
+    if is_resource or metric.type == "Pods":
+        return by_average(
+            scale.spec_replicas,
+            _millis(target.average_value),
+            measured.pods,
+            measured.samples,
+            now,
+            resource=source.name if is_resource else "",
+            tolerances=tolerances,
+        )
     if target.average_value is not None:
         return by_total(scale.status_replicas, _millis(target.average_value), measured.value, tolerances=tolerances)
     return by_value(scale.spec_replicas, _millis(target.value), measured.value, measured.pods, tolerances=tolerances)

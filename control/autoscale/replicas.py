@@ -87,14 +87,12 @@ class Proposal:
     """The replica count that one metric proposes, with the measured values.
 
     Attributes:
-        reason: a sentence that explains the count.
         average: the value per pod, in thousandths. None for Value targets.
         utilization: the percentage of the pods' requests. None for absolute targets.
         value: the value in thousandths, for Value targets.
     """
 
     replicas: int
-    reason: str
     average: int | None = None
     utilization: int | None = None
     value: int | None = None
@@ -111,17 +109,16 @@ class Groups:
     ready: tuple[str, ...]
     unready: frozenset[str]
     missing: frozenset[str]
-    ignored: frozenset[str]
 
 
 def group(pods: Iterable[PodMetricsInfo], samples: Mapping[str, Sample], now: dt.datetime, *, cpu: bool) -> Groups:
     """Group pods by whether their samples can be used. With `cpu`, starting pods count as unready."""
-    ready, unready, missing, ignored = [], set(), set(), set()
+    ready, unready, missing = [], set(), set()
     for pod in pods:
         sample = samples.get(pod.name)
         if pod.deleting or pod.phase in ("Failed", "Succeeded"):
-            ignored.add(pod.name)
-        elif pod.phase == "Pending":
+            continue
+        if pod.phase == "Pending":
             unready.add(pod.name)
         elif sample is None:
             missing.add(pod.name)
@@ -129,7 +126,7 @@ def group(pods: Iterable[PodMetricsInfo], samples: Mapping[str, Sample], now: dt
             unready.add(pod.name)
         else:
             ready.append(pod.name)
-    return Groups(tuple(ready), frozenset(unready), frozenset(missing), frozenset(ignored))
+    return Groups(tuple(ready), frozenset(unready), frozenset(missing))
 
 
 def _is_starting(pod: PodMetricsInfo, sample: Sample, now: dt.datetime) -> bool:
@@ -179,8 +176,8 @@ def by_utilization(
     # In a scale-down, assume that a pod without a sample uses 100% of its request, or the target if that is higher.
     fallback = max(100, target)
     assumed = {name: requested[name] * fallback // 100 for name in groups.missing}
-    replicas, reason = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(replicas, f"{utilization} % of the requests, target {target} %: {reason}", average, utilization)
+    replicas = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
+    return Proposal(replicas, average, utilization)
 
 
 def by_average(
@@ -208,10 +205,8 @@ def by_average(
         return sum(values.values()) // len(values) / target
 
     assumed = dict.fromkeys(groups.missing, target)
-    replicas, reason = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(
-        replicas, f"{_format_quantity(average)} per pod, target {_format_quantity(target)}: {reason}", average
-    )
+    replicas = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
+    return Proposal(replicas, average)
 
 
 def by_value(
@@ -225,23 +220,21 @@ def by_value(
         UnusableMetricError: the workload has replicas, but no pod matches its selector.
     """
     ratio = measured / target
-    summary = f"{_format_quantity(measured)} measured, target {_format_quantity(target)}"
     if current == 0:
-        return Proposal(math.ceil(ratio), f"{summary}: scaling up from zero", value=measured)
+        return Proposal(math.ceil(ratio), value=measured)
     if (tolerances or Tolerances()).cover(ratio):
-        return Proposal(current, f"{summary}: within tolerance", value=measured)
+        return Proposal(current, value=measured)
     ready = sum(1 for pod in _require_pods(pods) if pod.phase == "Running" and pod.ready)
-    return Proposal(math.ceil(ratio * ready), f"{summary}: {ratio:.2f} × {ready} ready pods", value=measured)
+    return Proposal(math.ceil(ratio * ready), value=measured)
 
 
 def by_total(replicas: int, target: int, measured: int, *, tolerances: Tolerances | None = None) -> Proposal:
     """Propose the replica count that divides a total into `target` per pod. `replicas` is status.replicas."""
     ratio = measured / (target * replicas) if replicas else math.inf
-    summary = f"{_format_quantity(measured)} in total, target {_format_quantity(target)} per pod"
     average = -(-measured // replicas) if replicas else 0
     if (tolerances or Tolerances()).cover(ratio):
-        return Proposal(replicas, f"{summary}: within tolerance", average)
-    return Proposal(-(-measured // target), summary, average)
+        return Proposal(replicas, average)
+    return Proposal(-(-measured // target), average)
 
 
 def _replica_count(
@@ -251,15 +244,15 @@ def _replica_count(
     groups: Groups,
     assumed: Mapping[str, int],
     tolerances: Tolerances,
-) -> tuple[int, str]:
-    """Return the replica count and its reason. `assumed` holds the scale-down values for pods without a sample."""
+) -> int:
+    """Return the replica count. `assumed` holds the scale-down values for pods without a sample."""
     ratio = ratio_of(used)
     # While scaling down, pods that are not ready are not counted.
     unready = groups.unready if ratio > 1.0 else frozenset[str]()
     if not unready and not groups.missing:
         if tolerances.cover(ratio):
-            return current, f"within tolerance ({ratio:.2f})"
-        return math.ceil(round(ratio * len(used), 9)), f"{ratio:.2f} × {len(used)} ready pods"
+            return current
+        return math.ceil(round(ratio * len(used), 9))
     values = dict(used)
     if ratio < 1.0:
         values.update(assumed)
@@ -267,13 +260,12 @@ def _replica_count(
         values.update(dict.fromkeys(groups.missing, 0))
     values.update(dict.fromkeys(unready, 0))
     conservative = ratio_of(values)
-    excluded = f"with {len(groups.missing)} pods without metrics and {len(unready)} not ready"
     if tolerances.cover(conservative) or (ratio < 1.0 < conservative) or (conservative < 1.0 < ratio):
-        return current, f"{excluded} the ratio would be {conservative:.2f}: no change"
+        return current  # the pods without a usable sample could reverse the decision
     desired = math.ceil(round(conservative * len(values), 9))
     if (conservative < 1.0 and desired > current) or (conservative > 1.0 and desired < current):
-        return current, f"{excluded} the direction is uncertain: no change"
-    return desired, f"{excluded}: {conservative:.2f} × {len(values)} pods"
+        return current
+    return desired
 
 
 def _require_pods(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
@@ -295,8 +287,3 @@ def request_of(pod: PodMetricsInfo, resource: str, container: str) -> int:
             raise UnusableMetricError(f"missing request for {resource} in container {name} of Pod {pod.name}")
         total += amount
     return total
-
-
-def _format_quantity(value: int) -> str:
-    """Format thousandths as a Kubernetes quantity."""
-    return str(value // 1000) if value % 1000 == 0 else f"{value}m"

@@ -182,7 +182,7 @@ def test_pods_that_are_silent_or_not_ready(pods: str, target: int, utilization: 
             samples[f"p{number}"] = Sample(int(text.rstrip("-x")), NOW)
     current = sum(1 for pod in facts if pod.phase == "Running")
     found = by_utilization(current, target, facts, samples, NOW, resource="cpu")
-    assert (found.utilization, found.replicas) == (utilization, replicas), found.reason
+    assert (found.utilization, found.replicas) == (utilization, replicas)
 
 
 @pytest.mark.parametrize(

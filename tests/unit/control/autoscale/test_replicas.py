@@ -69,7 +69,7 @@ def cluster(*states: int | str, request: int | None = 1000) -> tuple[list[PodMet
 def test_utilization(states: tuple[int | str, ...], current: int, target: int, replicas: int, utilization: int) -> None:
     pods, samples = cluster(*states)
     found = by_utilization(current, target, pods, samples, NOW, resource="cpu")
-    assert (found.replicas, found.utilization) == (replicas, utilization), found.reason
+    assert (found.replicas, found.utilization) == (replicas, utilization)
 
 
 def test_memory_of_a_pod_that_starts_counts_because_it_is_not_that_of_starting() -> None:
