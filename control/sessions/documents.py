@@ -8,16 +8,18 @@ the hash is not sent, such as a status that the agent itself reported, or anothe
 from __future__ import annotations
 
 import sys
-from typing import ClassVar, Self
+from collections.abc import Callable
+from typing import Self, TypeVar
 
 import msgspec
 from msgspec import field
 
-from steersman.types import KubeObject, Node, Pod
+from steersman.types import ConfigMap, EndpointSlice, KubeObject, Namespace, Node, Pod, Secret, Service
 from steersman.types.core import NodeAddress
 from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman.types.node import RuntimeClass
+from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from steersman_common import conditionfields, podencryption
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.ipfamilies import Family, family_of, pod_cidrs
@@ -58,6 +60,24 @@ class Document(KubeObject, frozen=True):
         return cls(metadata=_metadata.decode(raw).metadata, raw=raw, digest=hash(raw))
 
 
+D = TypeVar("D", bound=type[Document])
+
+
+def of_kind(view: type[KubeObject]) -> Callable[[D], D]:
+    """Give a document class the kind and the scope of a view."""
+
+    def decorate(cls: D) -> D:
+        cls.API_VERSION, cls.KIND, cls.PLURAL, cls.NAMESPACED = (
+            view.API_VERSION,
+            view.KIND,
+            view.PLURAL,
+            view.NAMESPACED,
+        )
+        return cls
+
+    return decorate
+
+
 _metadata = msgspec.json.Decoder(KubeObject)
 _pod = msgspec.json.Decoder(Pod)
 _node = msgspec.json.Decoder(Node)
@@ -67,50 +87,39 @@ _policy = msgspec.json.Decoder(NetworkPolicy)
 _attachment = msgspec.json.Decoder(VolumeAttachment)
 
 
+@of_kind(ConfigMap)
 class ConfigMapDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "ConfigMap"
-    PLURAL: ClassVar[str] = "configmaps"
+    """A ConfigMap."""
 
 
+@of_kind(Secret)
 class SecretDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "Secret"
-    PLURAL: ClassVar[str] = "secrets"
+    """A Secret."""
 
 
+@of_kind(Namespace)
 class NamespaceDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "Namespace"
-    PLURAL: ClassVar[str] = "namespaces"
-    NAMESPACED: ClassVar[bool] = False
+    """A Namespace."""
 
 
+@of_kind(RuntimeClass)
 class RuntimeClassDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "node.k8s.io/v1"
-    KIND: ClassVar[str] = "RuntimeClass"
-    PLURAL: ClassVar[str] = "runtimeclasses"
-    NAMESPACED: ClassVar[bool] = False
+    """A RuntimeClass."""
 
 
+@of_kind(Service)
 class ServiceDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "Service"
-    PLURAL: ClassVar[str] = "services"
+    """A Service."""
 
 
+@of_kind(EndpointSlice)
 class EndpointSliceDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "discovery.k8s.io/v1"
-    KIND: ClassVar[str] = "EndpointSlice"
-    PLURAL: ClassVar[str] = "endpointslices"
+    """An EndpointSlice."""
 
 
+@of_kind(NetworkPolicy)
 class NetworkPolicyDocument(Document, frozen=True):
     """A NetworkPolicy; `policy` is its parsed form."""
-
-    API_VERSION: ClassVar[str] = NetworkPolicy.API_VERSION
-    KIND: ClassVar[str] = NetworkPolicy.KIND
-    PLURAL: ClassVar[str] = NetworkPolicy.PLURAL
 
     policy: ParsedNetworkPolicy = field(default_factory=lambda: ParsedNetworkPolicy("", NOBODY))
 
@@ -123,20 +132,14 @@ class NetworkPolicyDocument(Document, frozen=True):
         )
 
 
+@of_kind(CSIDriver)
 class CSIDriverDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
-    KIND: ClassVar[str] = "CSIDriver"
-    PLURAL: ClassVar[str] = "csidrivers"
-    NAMESPACED: ClassVar[bool] = False
+    """A CSIDriver."""
 
 
+@of_kind(VolumeAttachment)
 class VolumeAttachmentDocument(Document, frozen=True):
     """A VolumeAttachment and its node."""
-
-    API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
-    KIND: ClassVar[str] = "VolumeAttachment"
-    PLURAL: ClassVar[str] = "volumeattachments"
-    NAMESPACED: ClassVar[bool] = False
 
     node_name: str = ""
 
@@ -147,13 +150,9 @@ class VolumeAttachmentDocument(Document, frozen=True):
         return cls(metadata=attachment.metadata, raw=raw, digest=hash(raw), node_name=attachment.spec.node_name)
 
 
+@of_kind(TrashedVolume)
 class TrashedVolumeDocument(Document, frozen=True):
     """A TrashedVolume and the node that will erase it."""
-
-    API_VERSION: ClassVar[str] = TrashedVolume.API_VERSION
-    KIND: ClassVar[str] = TrashedVolume.KIND
-    PLURAL: ClassVar[str] = TrashedVolume.PLURAL
-    NAMESPACED: ClassVar[bool] = False
 
     node_name: str = ""
 
@@ -164,12 +163,9 @@ class TrashedVolumeDocument(Document, frozen=True):
         return cls(metadata=trashed.metadata, raw=raw, digest=hash(raw), node_name=trashed.spec.node)
 
 
+@of_kind(PersistentVolumeClaim)
 class ClaimDocument(Document, frozen=True):
     """A PersistentVolumeClaim and the volume that it names."""
-
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "PersistentVolumeClaim"
-    PLURAL: ClassVar[str] = "persistentvolumeclaims"
 
     volume_name: str = ""
 
@@ -180,6 +176,7 @@ class ClaimDocument(Document, frozen=True):
         return cls(metadata=claim.metadata, raw=raw, digest=hash(raw), volume_name=claim.spec.volume_name)
 
 
+@of_kind(PersistentVolume)
 class VolumeDocument(Document, frozen=True):
     """A PersistentVolume.
 
@@ -188,11 +185,6 @@ class VolumeDocument(Document, frozen=True):
         node_name: the node, if the volume was provisioned as a local directory.
         secrets: the Secrets that the CSI driver needs on a node.
     """
-
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "PersistentVolume"
-    PLURAL: ClassVar[str] = "persistentvolumes"
-    NAMESPACED: ClassVar[bool] = False
 
     claim: str = ""
     node_name: str = ""
@@ -221,13 +213,9 @@ def _secrets(volume: PersistentVolume) -> tuple[str, ...]:
     return tuple(dict.fromkeys(f"{ref.namespace}/{ref.name}" for ref in refs if ref is not None))
 
 
+@of_kind(Node)
 class NodeDocument(Document, frozen=True):
     """A Node. `short` is the reduced form for other nodes, and `lost` means that its Ready condition is Unknown."""
-
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "Node"
-    PLURAL: ClassVar[str] = "nodes"
-    NAMESPACED: ClassVar[bool] = False
 
     pod_cidrs: tuple[str, ...] = ()
     addresses: tuple[NodeAddress, ...] = ()
@@ -302,12 +290,9 @@ class NodeDocument(Document, frozen=True):
         )
 
 
+@of_kind(Pod)
 class PodDocument(Document, frozen=True):
     """A Pod, with its node and the ConfigMaps, Secrets and claims ("namespace/name") that it references."""
-
-    API_VERSION: ClassVar[str] = "v1"
-    KIND: ClassVar[str] = "Pod"
-    PLURAL: ClassVar[str] = "pods"
 
     node_name: str = ""
     config_maps: tuple[str, ...] = ()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Mapping
-from typing import Any, ClassVar
+from typing import Any
 
 import msgspec
 
-from control.sessions.documents import Document
+from control.sessions.documents import Document, of_kind
 from steersman.types import KubeObject, ObjectMeta
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import ProxyHost, ProxyPorts
@@ -16,23 +16,19 @@ from steersman.types.proxy import ProxyHost, ProxyPorts
 Changed = Callable[[Any, Any], None]  # the old and the new document; None: there is none
 
 
+@of_kind(ProxyHost)
 class ProxyHostDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = ProxyHost.API_VERSION
-    KIND: ClassVar[str] = ProxyHost.KIND
-    PLURAL: ClassVar[str] = ProxyHost.PLURAL
+    """A ProxyHost."""
 
 
+@of_kind(ProxyPorts)
 class ProxyPortsDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = ProxyPorts.API_VERSION
-    KIND: ClassVar[str] = ProxyPorts.KIND
-    PLURAL: ClassVar[str] = ProxyPorts.PLURAL
-    NAMESPACED: ClassVar[bool] = False
+    """A ProxyPorts."""
 
 
+@of_kind(PodPeer)
 class PodPeerDocument(Document, frozen=True):
-    API_VERSION: ClassVar[str] = PodPeer.API_VERSION
-    KIND: ClassVar[str] = PodPeer.KIND
-    PLURAL: ClassVar[str] = PodPeer.PLURAL
+    """A PodPeer."""
 
 
 KINDS: Mapping[type[KubeObject], type[Document]] = {
