@@ -11,14 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pkgutil import resolve_name
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext
 from control.controllers.framework.informers import Informers
 from control.controllers.framework.runtime import ControllerRuntime
-from control.scheduler.decide import Profile
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
 from control.views.kinds import Pod
@@ -89,7 +88,6 @@ class ControllerManager:
     Args:
         client: calls the member's own handlers, or uses any other transport.
         options: an instance of each controller's `options` class. A controller whose options are missing is disabled.
-        profiles: the scheduler profiles that pods may select.
         kinds_changed: returns an event that is set when the served kinds next change. None if they never change.
         without: the names of controllers to disable.
         extender: external scheduling rules.
@@ -102,7 +100,6 @@ class ControllerManager:
         entropy: Entropy,
         options: Iterable[object] = (),
         *,
-        profiles: Sequence[Profile] = (Profile(),),
         kinds_changed: Callable[[], asyncio.Event] | None = None,
         without: Collection[str] = (),
         extender: Extender | None = None,
@@ -110,7 +107,6 @@ class ControllerManager:
         self._client = client
         self._clock = clock
         self._options: Mapping[type, object] = {type(settings): settings for settings in options}
-        self._profiles = profiles
         self._kinds_changed = kinds_changed
         self._without = without
         self._extender = extender
@@ -160,7 +156,6 @@ class ControllerManager:
             ),
             self._recorder(COMPONENT),
             self._clock,
-            self._profiles,
             self._extender,
         )
         self.informers.add_others()

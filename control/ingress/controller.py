@@ -55,7 +55,6 @@ from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman.v1 import objects_pb2 as pb
 from steersman_common import foreign, mesh
-from steersman_common.cancellation import is_cancelled
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
 from steersman_common.ipfamilies import FAMILIES, family_of
 from steersman_common.networkpolicies import ParsedNetworkPolicy
@@ -63,34 +62,12 @@ from steersman_common.nodelabels import EXCLUDED
 
 log = logging.getLogger(__name__)
 
-RESTART_DELAY_S: Final = 1.0
 SERVICE_RETRY_S: Final = 5.0  # the delay before retrying a failed write of a Gateway's Service
 DEBOUNCE_S: Final = 0.005  # batches changes that arrive together
 WRITES_MAX: Final = 200  # status writes per batch
 NODE_PAUSE_S = 0.001  # debounce time for node changes, per node, because each update scans all nodes
 
 Tables = Mapping[str, Iterable[rules.Rule]]
-
-
-async def run_ingress_controller(
-    client: AsyncClient,
-    clock: Clock,
-    feeds: Feeds,
-    acme: AcmeSettings | None = None,
-    *,
-    exclusive_hosts: bool = False,
-    has_pool: bool = False,
-) -> None:
-    """Run the controller until cancelled. It restarts after a failure, so the nodes' sessions are not affected."""
-    controller = IngressController(client, feeds, clock, acme=acme, exclusive_hosts=exclusive_hosts, has_pool=has_pool)
-    while True:
-        try:
-            await controller.run()
-        except* Exception:
-            log.exception("the Ingress controller failed and will be restarted")
-        if is_cancelled():  # it failed just as it was cancelled
-            raise asyncio.CancelledError
-        await asyncio.sleep(RESTART_DELAY_S)
 
 
 class IngressController:

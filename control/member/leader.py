@@ -32,11 +32,12 @@ from control.controllers.network import announcer, loadbalancer
 from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
-from control.ingress.controller import run_ingress_controller
+from control.ingress.controller import IngressController
 from control.member import apiaddress, bootstrap, relocation
 from control.member.supervision import Part, supervise
 from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
+from control.sessions.feed import Feeds
 from control.sessions.service import SessionService
 from control.store.backend import Backend
 from steersman.client import AsyncClient
@@ -83,17 +84,7 @@ class LeaderTasks:
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
             "backup schedule": self.backup_schedule,
-            "node sessions": partial(
-                self.sessions.lead,
-                partial(
-                    run_ingress_controller,
-                    self.client,
-                    self.context.clock,
-                    acme=config.acme,
-                    exclusive_hosts=config.profile.exclusive_hosts,
-                    has_pool=bool(config.load_balancer_addresses),
-                ),
-            ),
+            "node sessions": partial(self.sessions.lead, self._run_ingress_controller),
             "controllers": self._run_controllers,
             "python policies": PolicyControllers(
                 self.policies, self.handlers, self.client, self.context.clock, self.context.entropy
@@ -131,6 +122,18 @@ class LeaderTasks:
             await asyncio.sleep(FORGET_TOKENS_S)  # first, because the clock may be wrong after a boot
             await self.tokens.forget_ended()
             await self.sessions.bootstrap.forget_deleted()
+
+    async def _run_ingress_controller(self, feeds: Feeds) -> None:
+        """Run the controller until cancelled. It restarts after a failure, so the nodes' sessions are not affected."""
+        controller = IngressController(
+            self.client,
+            feeds,
+            self.context.clock,
+            acme=self.config.acme,
+            exclusive_hosts=self.config.profile.exclusive_hosts,
+            has_pool=bool(self.config.load_balancer_addresses),
+        )
+        await supervise("the Ingress controller", controller.run)
 
     async def _run_controllers(self) -> None:
         """Run a fresh set of controllers and a scheduler. Node heartbeat timeouts start from now."""

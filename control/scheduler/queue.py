@@ -35,7 +35,7 @@ class SchedulingQueue:
     """Pods without a node, by uid.
 
     Args:
-        filters: the filters of all profiles. They determine which events requeue which pods.
+        filters: the scheduler's filters. They determine which events requeue which pods.
     """
 
     def __init__(self, clock: Clock, filters: Iterable[Filter]) -> None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -102,7 +102,7 @@ class VolumeCaches:
 
 
 class Scheduler:
-    """Places pods of its profiles; pods that name another scheduler are left alone."""
+    """Places pods; those that name another scheduler are left alone."""
 
     def __init__(
         self,
@@ -114,12 +114,10 @@ class Scheduler:
         volumes: VolumeCaches,
         recorder: Recorder,
         clock: Clock,
-        profiles: Sequence[Profile] = (Profile(),),
         extender: Extender | None = None,
     ) -> None:
         self._opinions = Opinions(extender) if extender is not None else None
-        if self._opinions is not None:
-            profiles = [self._opinions.extended(profile) for profile in profiles]
+        self._profile = Profile() if self._opinions is None else self._opinions.extended(Profile())
         self.nodes = NodeTable()
         self.nodes.volumes = volumes.lookup()
         self._volumes = volumes
@@ -130,9 +128,8 @@ class Scheduler:
         self._budget_cache = budgets
         self._recorder = recorder
         self._clock = clock
-        self._profiles: Mapping[str, Profile] = {profile.name: profile for profile in profiles}
-        self.queue = SchedulingQueue(clock, [rule for profile in profiles for rule in profile.filters])
-        self._filter_caches = {profile.name: FilterCache() for profile in profiles}
+        self.queue = SchedulingQueue(clock, self._profile.filters)
+        self._filter_cache = FilterCache()
         # By UID: pods that wait for their victims to terminate, each with its nominated node.
         self._nominated: dict[str, tuple[PodInfo, str]] = {}
         # By UID: pods that wait for volumes. Some already have a reservation in the node table.
@@ -189,7 +186,7 @@ class Scheduler:
         elif new.spec.node_name:
             self._forget(new.uid)
             self._bound_pod_changed(old, new)
-        elif new.deleting or new.spec.scheduling_gates or new.spec.scheduler_name not in self._profiles:
+        elif new.deleting or new.spec.scheduling_gates or new.spec.scheduler_name != self._profile.name:
             if new.uid in self._awaiting_volumes:
                 self.nodes.remove(new.uid)
             self._forget(new.uid)
@@ -307,8 +304,7 @@ class Scheduler:
 
     def _schedule(self, pod: PodInfo) -> tuple[Decision, Preemption | None]:
         """Find a node for a pod, by preemption if necessary, and reserve it."""
-        profile = self._profiles[pod.scheduler]
-        filter_cache = self._filter_caches[profile.name]
+        profile, filter_cache = self._profile, self._filter_cache
         self._nominated.pop(pod.uid, None)
         if self._awaiting_volumes.pop(pod.uid, None) is not None:
             self.nodes.remove(pod.uid)  # release the reservation that it held during provisioning

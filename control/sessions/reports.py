@@ -17,6 +17,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -113,13 +114,15 @@ class StatusWriter:
         """Queue the writes for a report from a node's agent."""
         pending = _PendingReport(report.sequence, acknowledge)
         intents = [
-            _Intent(self._pod_status_write(node, status), pending) for status in report.pods if not status.terminated
+            _Intent(partial(self._pod_status_write, node, status), pending)
+            for status in report.pods
+            if not status.terminated
         ]
         intents += [self._pod_deletion(node, status, pending) for status in report.pods if status.terminated]
         if report.node_status_json:
-            intents.append(_Intent(self._node_status_write(node, report.node_status_json), pending))
-        intents += [_Intent(self._event_write(node, document), pending) for document in report.events_json]
-        intents += [_Intent(self._claim_capacity_write(node, claim), pending) for claim in report.grown_claims]
+            intents.append(_Intent(partial(self._node_status_write, node, report.node_status_json), pending))
+        intents += [_Intent(_EventWrite(node, document), pending) for document in report.events_json]
+        intents += [_Intent(partial(self._claim_capacity_write, node, claim), pending) for claim in report.grown_claims]
         if report.HasField("csi_drivers"):
             self.drivers.submit(node, report.csi_drivers.drivers)
         pending.remaining = len(intents)
@@ -236,30 +239,23 @@ class StatusWriter:
             raise conflict("pods", status.name, f'the pod is bound to node "{pod.node_name}", not to "{node}"')
         return pod
 
-    def _pod_status_write(self, node: str, status: node_pb2.PodStatus) -> Callable[[], Write | None]:
-        def build() -> Write | None:
-            pod = self._reported_pod(node, status)
-            body: dict[str, Any] = msgspec.json.decode(pod.raw)
-            reported: dict[str, Any] = msgspec.json.decode(status.status_json)
-            old_status = body.get("status") or {}
-            new_status = merged_status(reported, old_status)
-            if status.terminated:
-                new_status = final_status(new_status, old_status.get("phase", ""), rfc3339(self._clock.now()))
-            body["status"] = new_status
-            if (
-                pod.uid not in self._written
-                and _matches_stored(body["status"], old_status)
-                and self._feeds.is_newest(pod)
-            ):
-                return None  # unchanged; agents report all their pods again to each new leader
-            self._written.add(pod.uid)
-            return pb.UpdateRequest(
-                object=pb.Object(json=msgspec.json.encode(body)),
-                subresource="status",
-                options=_options(node, status.observed_revision),
-            )
-
-        return build
+    def _pod_status_write(self, node: str, status: node_pb2.PodStatus) -> Write | None:
+        pod = self._reported_pod(node, status)
+        body: dict[str, Any] = msgspec.json.decode(pod.raw)
+        reported: dict[str, Any] = msgspec.json.decode(status.status_json)
+        old_status = body.get("status") or {}
+        new_status = merged_status(reported, old_status)
+        if status.terminated:
+            new_status = final_status(new_status, old_status.get("phase", ""), rfc3339(self._clock.now()))
+        body["status"] = new_status
+        if pod.uid not in self._written and _matches_stored(body["status"], old_status) and self._feeds.is_newest(pod):
+            return None  # unchanged; agents report all their pods again to each new leader
+        self._written.add(pod.uid)
+        return pb.UpdateRequest(
+            object=pb.Object(json=msgspec.json.encode(body)),
+            subresource="status",
+            options=_options(node, status.observed_revision),
+        )
 
     def _pod_deletion(self, node: str, status: node_pb2.PodStatus, pending: _PendingReport) -> _Intent:
         """Write the final status of a pod that its node has cleaned up, and then delete the pod."""
@@ -272,33 +268,23 @@ class StatusWriter:
             request.options.CopyFrom(_options(node, status.observed_revision))
             return request
 
-        return _Intent(self._pod_status_write(node, status), pending, then=_Intent(remove, pending))
+        return _Intent(partial(self._pod_status_write, node, status), pending, then=_Intent(remove, pending))
 
-    def _node_status_write(self, node: str, status_json: bytes) -> Callable[[], Write | None]:
-        def build() -> Write | None:
-            cached_node = self._feeds.nodes.get("", node)
-            if cached_node is None:
-                raise not_found("nodes", node)
-            return node_status_request(node, cached_node, status_json)
+    def _node_status_write(self, node: str, status_json: bytes) -> Write | None:
+        cached_node = self._feeds.nodes.get("", node)
+        if cached_node is None:
+            raise not_found("nodes", node)
+        return node_status_request(node, cached_node, status_json)
 
-        return build
-
-    def _claim_capacity_write(self, node: str, claim: node_pb2.GrownClaim) -> Callable[[], Write | None]:
+    def _claim_capacity_write(self, node: str, claim: node_pb2.GrownClaim) -> Write | None:
         """Build the update of a claim's capacity, after a node that uses the claim has expanded its volume."""
-
-        def build() -> Write:
-            cached_claim = self._feeds.claims.get(claim.namespace, claim.name)
-            if cached_claim is None or cached_claim.uid != claim.uid:
-                raise not_found("persistentvolumeclaims", claim.name)
-            if not self._feeds.needed("PersistentVolumeClaim", cached_claim.key, node):
-                raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses this claim')
-            body = msgspec.json.encode(expanded_claim(cached_claim, claim.capacity))
-            return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=_options(node, 0))
-
-        return build
-
-    def _event_write(self, node: str, document: bytes) -> _EventWrite:
-        return _EventWrite(self._client, node, document)
+        cached_claim = self._feeds.claims.get(claim.namespace, claim.name)
+        if cached_claim is None or cached_claim.uid != claim.uid:
+            raise not_found("persistentvolumeclaims", claim.name)
+        if not self._feeds.needed("PersistentVolumeClaim", cached_claim.key, node):
+            raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses this claim')
+        body = msgspec.json.encode(expanded_claim(cached_claim, claim.capacity))
+        return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=_options(node, 0))
 
 
 def _matches_stored(reported: Any, stored: Any) -> bool:
@@ -341,8 +327,7 @@ _kind = msgspec.json.Decoder(_Kind)
 class _EventWrite:
     """Builds the write for an Event: a create the first time, and an update with the higher count after that."""
 
-    def __init__(self, client: AsyncClient, node: str, document: bytes) -> None:
-        self._client = client
+    def __init__(self, node: str, document: bytes) -> None:
         self._node = node
         self._document = document
         self.exists: bool | None = None

@@ -125,8 +125,6 @@ class SessionService:
         heartbeats: shared with the node lifecycle controller.
         cluster: addresses of members and the leader.
         authorize: checks that a caller may read logs or run commands.
-        issue_token: makes service-account tokens for the pods of nodes.
-        take_samples: is called with agents' measurements.
     """
 
     def __init__(
@@ -142,8 +140,6 @@ class SessionService:
         entropy: Entropy,
         settings: SessionSettings | None = None,
         callers: CallerResolver | None = None,
-        issue_token: IssueToken | None = None,
-        take_samples: TakeSamples | None = None,
     ) -> None:
         self.settings = settings or SessionSettings()
         self.heartbeats = heartbeats
@@ -155,8 +151,8 @@ class SessionService:
         self._cluster = cluster
         self._authorize = authorize
         self._callers = callers or CallerResolver()
-        self.issue_token = issue_token
-        self.take_samples = take_samples
+        self.issue_token: IssueToken | None = None  # makes service-account tokens for the pods of nodes
+        self.take_samples: TakeSamples | None = None  # is called with agents' measurements
         self.admit: Admit | None = None  # None: streams skip admission
         self.review_access: ReviewAccess | None = None
         # counts API requests, which have priority over bulk transfers

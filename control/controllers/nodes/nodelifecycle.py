@@ -22,7 +22,7 @@ from __future__ import annotations
 import datetime as dt
 import math
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 import msgspec
@@ -104,7 +104,6 @@ class View:
     silence: float
     lease: float
     missing: float = 0.0
-    failure: Failure | None = field(default=None)
     turn: float = 0.0
     deaf: bool = False
     exclusive: frozenset[str] = frozenset()
@@ -364,7 +363,7 @@ class NodeLifecycle(Controller[str, View]):
         self._nodes.subscribe(node_changed)
         self._pods.subscribe(pod_changed)
 
-    async def observe(self, key: str, failure: Failure | None) -> View | None:
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
         node = self._nodes.get("", key)
         pods = tuple(self._pods.by_index("node", key))
         now = self._clock.monotonic()
@@ -373,7 +372,7 @@ class NodeLifecycle(Controller[str, View]):
                 self._missing.pop(key, None)
                 return None
             since = self._missing.setdefault(key, now)
-            return View(key, None, pods, 0.0, self._lease(), now - since, failure)
+            return View(key, None, pods, 0.0, self._lease(), now - since)
         self._missing.pop(key, None)
         last_heartbeat = self._heartbeats.last(key)
         # Without a heartbeat in this term, count from the time by which the node should have reconnected.
@@ -385,7 +384,7 @@ class NodeLifecycle(Controller[str, View]):
         if last_heartbeat is None:  # a newly created Node gets the full grace period for its first heartbeat
             age = elapsed_s(node.metadata.creation_timestamp, self._clock.now())
             silence = min(silence, max(age, 0.0))
-        view = View(key, node, pods, silence, self._lease(), 0.0, failure)
+        view = View(key, node, pods, silence, self._lease())
         ready = not view.silent and _ready_status(node) == "True"
         self._zones.note(node, ready=ready)
         if ready:
