@@ -25,8 +25,9 @@ from typing import Any, Final
 
 import msgspec
 
-from control.insight.state.collector import CACHE_TTL_S, Stored
+from control.insight.state.collector import CACHE_TTL_S
 from control.insight.state.families import controller
+from control.store.interface import KeyValue
 from steersman._document import Document
 from steersman_common.changes import LAST_APPLIED
 
@@ -324,7 +325,7 @@ ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # the kind that a role lists, t
 class Targets:
     """Renders and caches the pages. `list_kind` returns the objects of a kind from this member's local state."""
 
-    def __init__(self, list_kind: Callable[[str], Sequence[Stored]]) -> None:
+    def __init__(self, list_kind: Callable[[str], Sequence[KeyValue]]) -> None:
         self._list_kind = list_kind
         self._cache: dict[str, tuple[object, bytes]] = {}
         self._render_lock = asyncio.Lock()
@@ -345,6 +346,6 @@ class Targets:
             return cached[1]
 
 
-def _page(role: str, stored: Mapping[str, Sequence[Stored]]) -> bytes:
+def _page(role: str, stored: Mapping[str, Sequence[KeyValue]]) -> bytes:
     documents = {kind: [msgspec.json.decode(kv.value) for kv in kvs] for kind, kvs in stored.items()}
     return msgspec.json.encode(groups(role, Objects(documents)))

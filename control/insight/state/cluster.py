@@ -21,8 +21,8 @@ from control.insight.state.families import (
     named,
     named_cluster,
     resources,
-    seconds,
     state,
+    time,
     value,
 )
 from steersman import quantity
@@ -343,18 +343,13 @@ LIMIT_RANGES: Final = KindFamilies(
 )
 
 
-def _renew_time(document: Document) -> Iterable[Sample]:
-    renew_time = at("spec", "renewTime")(document)
-    return (({}, seconds(renew_time)),) if renew_time else ()
-
-
 LEASES: Final = KindFamilies(
     "Lease",
     lambda d: {"lease": d["metadata"]["name"], "namespace": d["metadata"]["namespace"]},
     (
         Family("kube_lease_owner", "Holder of the Lease.",
                info(lambda d: {"lease_holder": d.get("spec", {}).get("holderIdentity", "")})),
-        Family("kube_lease_renew_time", "Time of the last renewal, as a Unix timestamp.", _renew_time),
+        Family("kube_lease_renew_time", "Time of the last renewal, as a Unix timestamp.", time("spec", "renewTime")),
     ),
 )  # fmt: skip
 

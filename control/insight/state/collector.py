@@ -11,13 +11,14 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
 from control.insight.state import cluster, workloads
 from control.insight.state.families import KindFamilies
 from control.insight.state.pods import PODS
+from control.store.interface import KeyValue
 
 log = logging.getLogger(__name__)
 
@@ -26,17 +27,6 @@ ALL_KINDS: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.ALL_KINDS, *clust
 # A batch takes a few milliseconds to render. Other threads get the GIL between batches.
 BATCH_SIZE: Final = 100
 CACHE_TTL_S: Final = 600.0  # Prometheus usually scrapes at least once a minute
-
-
-class Stored(Protocol):
-    """An object as the store has it (`control.store.interface.KeyValue`)."""
-
-    @property
-    def key(self) -> str: ...
-    @property
-    def value(self) -> bytes: ...
-    @property
-    def mod_revision(self) -> int: ...
 
 
 @dataclass(slots=True)
@@ -54,15 +44,9 @@ class Collector:
         revision: returns the newest revision that this member has applied.
     """
 
-    def __init__(
-        self,
-        list_kind: Callable[[str], Sequence[Stored]],
-        revision: Callable[[], int],
-        kinds: Sequence[KindFamilies] = ALL_KINDS,
-    ) -> None:
+    def __init__(self, list_kind: Callable[[str], Sequence[KeyValue]], revision: Callable[[], int]) -> None:
         self._list_kind = list_kind
         self._revision = revision
-        self._kinds = kinds
         self._cache: Mapping[str, _CachedSeries] = {}
         self._page: tuple[int, bytes] | None = None
         self._render_lock = asyncio.Lock()
@@ -76,7 +60,7 @@ class Collector:
             if self._page is None or self._page[0] != revision:
                 parts: list[bytes] = []
                 cache: dict[str, _CachedSeries] = {}
-                for kind_families in self._kinds:
+                for kind_families in ALL_KINDS:
                     stored = self._list_kind(kind_families.kind)
                     before = self._cache.get(kind_families.kind) or _CachedSeries()
                     cache[kind_families.kind] = after = await _render_changed(kind_families, stored, before)
@@ -99,11 +83,11 @@ class Collector:
 
 
 async def _render_changed(
-    kind_families: KindFamilies, stored: Sequence[Stored], before: _CachedSeries
+    kind_families: KindFamilies, stored: Sequence[KeyValue], before: _CachedSeries
 ) -> _CachedSeries:
     """Return the lines of all objects, reusing the cached lines of unchanged objects."""
     after = _CachedSeries()
-    changed: list[Stored] = []
+    changed: list[KeyValue] = []
     for kv in stored:
         cached = before.lines.get(kv.key)
         if cached is not None and cached[0] == kv.mod_revision:
@@ -115,7 +99,7 @@ async def _render_changed(
     return after
 
 
-def _lines(kind_families: KindFamilies, stored: Sequence[Stored]) -> dict[str, tuple[int, tuple[str, ...]]]:
+def _lines(kind_families: KindFamilies, stored: Sequence[KeyValue]) -> dict[str, tuple[int, tuple[str, ...]]]:
     lines = {}
     for kv in stored:
         try:

@@ -136,7 +136,7 @@ def state(label: str, states: Iterable[str], *path: str) -> Series:
     return series
 
 
-def conditions(only: str = "", label: str = "condition") -> Series:
+def conditions(only: str = "") -> Series:
     """Export each condition's type and status. With `only`, export that condition's status in the label `condition`."""
 
     def series(document: Document) -> Iterable[Sample]:
@@ -145,8 +145,10 @@ def conditions(only: str = "", label: str = "condition") -> Series:
             if only and kind != only:
                 continue
             for option in STATES:
-                labels = {"condition": option} if only else {label: kind, "status": option}
+                labels = {"condition": option} if only else {"condition": kind, "status": option}
                 yield labels, float(option == status)
+            if only:
+                return  # a repeated condition must not repeat the series
 
     return series
 

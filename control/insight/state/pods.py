@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from control.insight.state.families import (
     COUNTER,
-    STATES,
     Family,
     KindFamilies,
     Labels,
@@ -15,6 +14,7 @@ from control.insight.state.families import (
     Series,
     amounts,
     at,
+    conditions,
     controller,
     created,
     info,
@@ -49,17 +49,6 @@ def _info(document: Document) -> Labels:
     }
 
 
-def _condition(kind: str) -> Series:
-    def series(document: Document) -> Iterable[Sample]:
-        for condition in at("status", "conditions")(document) or ():
-            if condition.get("type") == kind:
-                status = str(condition.get("status")).lower()
-                return tuple(({"condition": option}, float(option == status)) for option in STATES)
-        return ()
-
-    return series
-
-
 def _unschedulable(document: Document) -> Iterable[Sample]:
     for condition in at("status", "conditions")(document) or ():
         if condition.get("type") == "PodScheduled" and condition.get("reason") == "Unschedulable":
@@ -90,15 +79,11 @@ def _claims(document: Document) -> Iterable[Sample]:
 # --- containers ---------------------------------------------------------------------------------------------------
 
 
-def _statuses(statuses_field: str) -> Any:
-    return lambda document: at("status", statuses_field)(document) or ()
-
-
 def _per_container(statuses_field: str, value_of: Any) -> Series:
     """Export a sample for each container status, unless `value_of` returns None."""
 
     def series(document: Document) -> Iterable[Sample]:
-        for status in _statuses(statuses_field)(document):
+        for status in at("status", statuses_field)(document) or ():
             amount = value_of(status)
             if amount is not None:
                 yield {"container": status["name"]}, float(amount)
@@ -110,7 +95,7 @@ def _state_reason(statuses_field: str, state_field: str, kind: str) -> Series:
     """Export the reason of a container state. `state_field` is "state" or "lastState"."""
 
     def series(document: Document) -> Iterable[Sample]:
-        for status in _statuses(statuses_field)(document):
+        for status in at("status", statuses_field)(document) or ():
             reason = ((status.get(state_field) or {}).get(kind) or {}).get("reason")
             if reason:
                 yield {"container": status["name"], "reason": reason}, 1.0
@@ -121,7 +106,7 @@ def _state_reason(statuses_field: str, state_field: str, kind: str) -> Series:
 def _container_info(statuses_field: str, spec_field: str) -> Series:
     def series(document: Document) -> Iterable[Sample]:
         images = {spec["name"]: spec.get("image", "") for spec in document["spec"].get(spec_field) or ()}
-        for status in _statuses(statuses_field)(document):
+        for status in at("status", statuses_field)(document) or ():
             yield (
                 {
                     "container": status["name"],
@@ -232,8 +217,8 @@ PODS: Final = KindFamilies(
         Family("kube_pod_restart_policy", "Restart policy of the pod.",
                info(lambda d: {"type": d["spec"].get("restartPolicy", "")})),
         Family("kube_pod_status_phase", "Phase of the pod.", state("phase", PHASES, "status", "phase")),
-        Family("kube_pod_status_ready", "Whether the pod is ready.", _condition("Ready")),
-        Family("kube_pod_status_scheduled", "Whether the pod is scheduled.", _condition("PodScheduled")),
+        Family("kube_pod_status_ready", "Whether the pod is ready.", conditions(only="Ready")),
+        Family("kube_pod_status_scheduled", "Whether the pod is scheduled.", conditions(only="PodScheduled")),
         Family("kube_pod_status_unschedulable", "Whether the pod is unschedulable.", _unschedulable),
         Family("kube_pod_status_reason", "Status reason of the pod.", _reason),
         Family("kube_pod_status_qos_class", "QoS class of the pod.", state("qos_class", QOS, "status", "qosClass")),

@@ -156,10 +156,6 @@ DAEMON_SETS: Final = KindFamilies(
 )  # fmt: skip
 
 
-def _job_condition(kind: str) -> Series:
-    return conditions(only=kind)
-
-
 def _job_failed(document: Document) -> Iterable[Sample]:
     failed = at("status", "failed")(document)
     reasons = [
@@ -186,8 +182,8 @@ JOBS: Final = KindFamilies(
         Family("kube_job_status_failed", "Number of failed pods.", _job_failed),
         Family("kube_job_status_start_time", "Start time, as a Unix timestamp.", time("status", "startTime")),
         Family("kube_job_status_completion_time", "Completion time, as a Unix timestamp.", time("status", "completionTime")),
-        Family("kube_job_complete", "Whether the Job has completed.", _job_condition("Complete")),
-        Family("kube_job_failed", "Whether the Job has failed.", _job_condition("Failed")),
+        Family("kube_job_complete", "Whether the Job has completed.", conditions(only="Complete")),
+        Family("kube_job_failed", "Whether the Job has failed.", conditions(only="Failed")),
         Family("kube_job_owner", "Owners of the object.", owners),
     ),
 )  # fmt: skip
