@@ -30,6 +30,7 @@ from typing import Any, NamedTuple
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.framework.informers import Informer
+from control.controllers.framework.ownerreferences import remove_finalizer
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import KubeObject, OwnerReference
@@ -120,7 +121,7 @@ def _check_owners(view: View, plan: Plan) -> None:
     if existing:
         stale = [*absent, *waiting]
         plan.add(
-            _drop_references(view.key, obj, [ref.uid for ref in stale]),
+            _drop_references(obj, [ref.uid for ref in stale]),
             f"remove the owner references to {', '.join(_owner_title(ref) for ref in stale)}: another owner remains",
         )
         return
@@ -134,7 +135,7 @@ def _check_owners(view: View, plan: Plan) -> None:
     owner_state = "no longer exists" if absent and not waiting else "is being deleted and waits for its dependents"
     owner = _owner_title((waiting or absent)[0])
     plan.add(
-        Delete(view.key.kind, obj.name, obj.namespace, uid=obj.uid, propagation=propagation),
+        Delete.of(obj, propagation=propagation),
         f"delete {obj.name}: its owner {owner} {owner_state}",
     )
 
@@ -147,23 +148,17 @@ def _foreground(view: View, plan: Plan) -> None:
             continue
         if dependent.has_other_owner:
             plan.add(
-                _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
+                _drop_references(dependent.obj, [view.obj.uid]),
                 f"remove {dependent.obj.name}'s owner reference to {view.obj.name}: another owner remains",
             )
         else:
             plan.add(
-                Delete(
-                    dependent.key.kind,
-                    dependent.obj.name,
-                    dependent.obj.namespace,
-                    uid=dependent.obj.uid,
-                    propagation="Foreground",
-                ),
+                Delete.of(dependent.obj, propagation="Foreground"),
                 f"delete {dependent.obj.name}: its owner {view.obj.name} is being deleted in the foreground",
             )
     if not blocking:
         plan.add(
-            _drop_finalizer(view, FOREGROUND),
+            remove_finalizer(view.obj, FOREGROUND),
             f"remove the finalizer of {view.obj.name}: no dependent blocks its deletion",
         )
 
@@ -172,35 +167,18 @@ def _orphan(view: View, plan: Plan) -> None:
     """Remove the owner reference from every dependent, and then the owner's finalizer."""
     for dependent in view.dependents:
         plan.add(
-            _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
+            _drop_references(dependent.obj, [view.obj.uid]),
             f"orphan {dependent.obj.name}: its owner {view.obj.name} is being deleted with the Orphan policy",
         )
     if not view.dependents:
-        plan.add(_drop_finalizer(view, ORPHAN), f"remove the finalizer of {view.obj.name}: its dependents are orphaned")
+        plan.add(
+            remove_finalizer(view.obj, ORPHAN), f"remove the finalizer of {view.obj.name}: its dependents are orphaned"
+        )
 
 
-def _drop_references(key: Key, obj: KubeObject, uids: Sequence[str]) -> Patch:
+def _drop_references(obj: KubeObject, uids: Sequence[str]) -> Patch:
     remaining = [ref.to_dict() for ref in obj.metadata.owner_references if ref.uid not in uids]
-    return Patch(
-        key.kind,
-        obj.name,
-        {"metadata": {"ownerReferences": remaining}},
-        obj.namespace,
-        uid=obj.uid,
-        revision=obj.metadata.resource_version,
-    )
-
-
-def _drop_finalizer(view: View, finalizer: str) -> Patch:
-    remaining = [name for name in view.obj.metadata.finalizers if name != finalizer]
-    return Patch(
-        view.key.kind,
-        view.obj.name,
-        {"metadata": {"finalizers": remaining}},
-        view.obj.namespace,
-        uid=view.obj.uid,
-        revision=view.obj.metadata.resource_version,
-    )
+    return Patch.of(obj, {"metadata": {"ownerReferences": remaining}}, if_unchanged=True)
 
 
 def _owner_title(ref: OwnerReference) -> str:

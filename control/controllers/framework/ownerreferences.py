@@ -79,3 +79,9 @@ def _reference_patch(obj: KubeObject, entry: dict[str, Any], field: str, finaliz
     if finalizer:
         metadata[field] = [finalizer]
     return Patch.of(obj, {"metadata": metadata}, format="strategic")
+
+
+def remove_finalizer(obj: KubeObject, finalizer: str) -> Patch:
+    """Remove a finalizer, unless the object has changed: the patch replaces the whole list."""
+    remaining = [name for name in obj.metadata.finalizers if name != finalizer]
+    return Patch.of(obj, {"metadata": {"finalizers": remaining}}, if_unchanged=True)

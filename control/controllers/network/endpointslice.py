@@ -36,10 +36,11 @@ from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network import topologyhints
 from control.views.kinds import Pod
 from steersman import quantity
+from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.selectors import from_labels
-from steersman.types import EndpointSlice, Node, Service, core
+from steersman.types import EndpointSlice, KubeObject, Node, Service, core
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference, ServicePort
 from steersman_common.labels import ZONE_LABEL
@@ -83,7 +84,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         return plan.result()  # the garbage collector deletes the slices
     if not service.spec.selector or service.spec.type == "ExternalName":
         for endpoint_slice in view.slices:
-            plan.add(_delete(endpoint_slice), f"delete slice {endpoint_slice.name}: the Service selects no pods")
+            plan.add(Delete.of(endpoint_slice), f"delete slice {endpoint_slice.name}: the Service selects no pods")
         return plan.result()
     labels = _labels(service)
     desired = _desired_endpoints(view)
@@ -101,7 +102,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         spare = [endpoint_slice for endpoint_slice in spare if endpoint_slice not in slices]
         _distribute(service, group, endpoints, slices, labels, plan)
     for endpoint_slice in spare:
-        plan.add(_delete(endpoint_slice), f"delete slice {endpoint_slice.name}: no endpoint has its ports")
+        plan.add(Delete.of(endpoint_slice), f"delete slice {endpoint_slice.name}: no endpoint has its ports")
     return plan.result()
 
 
@@ -245,7 +246,7 @@ def _distribute(
     for name, content in contents.items():
         endpoint_slice = by_name[name]
         if not content and not needs_placeholder:
-            plan.add(_delete(endpoint_slice), f"delete slice {name}: it is empty")
+            plan.add(Delete.of(endpoint_slice), f"delete slice {name}: it is empty")
             continue
         if not content and needs_placeholder:
             needs_placeholder = False
@@ -302,21 +303,26 @@ def _labels(service: Service) -> dict[str, str]:
 
 def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], labels: dict[str, str]) -> Create:
     service_ref = reference(service)
-    document = {
+    documents = [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in endpoints]
+    document = slice_document(service, group, documents, labels)
+    failed = RecordEvent(service_ref, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
+    return Create(document, service.namespace, failed=failed)
+
+
+def slice_document(owner: KubeObject, group: Group, endpoints: list[Document], labels: dict[str, str]) -> Document:
+    return {
         "apiVersion": EndpointSlice.API_VERSION,
         "kind": EndpointSlice.KIND,
         "metadata": {
-            "generateName": f"{service.name[:GENERATED_BASE_MAX]}-",
-            "namespace": service.namespace,
+            "generateName": f"{owner.name[:GENERATED_BASE_MAX]}-",
+            "namespace": owner.namespace,
             "labels": labels,
-            "ownerReferences": [controller_reference(service)],
+            "ownerReferences": [controller_reference(owner)],
         },
         "addressType": group[0],
-        "endpoints": [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in endpoints],
+        "endpoints": endpoints,
         "ports": _port_documents(group),
     }
-    failed = RecordEvent(service_ref, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
-    return Create(document, service.namespace, failed=failed)
 
 
 def _port_documents(group: Group) -> list[dict[str, Any]]:
@@ -325,10 +331,6 @@ def _port_documents(group: Group) -> list[dict[str, Any]]:
         | ({"appProtocol": port.app_protocol} if port.app_protocol else {})
         for port in group[1]
     ]
-
-
-def _delete(endpoint_slice: EndpointSlice) -> Delete:
-    return Delete.of(endpoint_slice)
 
 
 class EndpointSliceController(Controller[NamespacedName, View]):

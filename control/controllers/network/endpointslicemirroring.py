@@ -16,24 +16,27 @@ from dataclasses import dataclass
 from typing import Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
-from control.controllers.network.endpointslice import GENERATED_BASE_MAX, MANAGED_BY_LABEL, SERVICE_LABEL, service_of
+from control.controllers.network.endpointslice import (
+    MANAGED_BY_LABEL,
+    SERVICE_LABEL,
+    Group,
+    service_of,
+    slice_document,
+)
 from control.views.kinds import Endpoints
 from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Service
+from steersman.types.apps import EndpointPort
 
 NAME: Final = "endpointslice-mirroring-controller"
 MANAGED_BY: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_LABEL: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
 ADDRESSES_MAX: Final = 1000  # per slice, as in Kubernetes
-
-Ports = tuple[tuple[str, int | None, str, str | None], ...]
-Group = tuple[str, Ports]  # address family and ports: what a slice's endpoints share
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +61,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     skip_reason = _skip_reason(view)
     desired = {} if skip_reason or view.endpoints is None else _desired_endpoints(view.endpoints)
     for mirror in sorted(view.slices, key=lambda mirror: mirror.name):
-        group = (mirror.address_type, tuple((p.name, p.port, p.protocol, p.app_protocol) for p in mirror.ports))
+        group = (mirror.address_type, mirror.ports)
         if mirror.deleting:
             continue
         if group in desired and group not in reusable:
@@ -96,10 +99,7 @@ def _skip_reason(view: View) -> str:
 def _desired_endpoints(endpoints: Endpoints) -> dict[Group, list[Document]]:
     groups: dict[Group, list[Document]] = {}
     for subset in endpoints.subsets:
-        ports = tuple(
-            (p.get("name", ""), p.get("port"), p.get("protocol", "TCP"), p.get("appProtocol"))
-            for p in subset.get("ports") or ()
-        )
+        ports = tuple(EndpointPort.from_dict(port) for port in subset.get("ports") or ())
         for field, ready in (("addresses", True), ("notReadyAddresses", False)):
             for address in subset.get(field) or ():
                 family = "IPv6" if ":" in address["ip"] else "IPv4"
@@ -115,25 +115,9 @@ def _endpoint(address: Document, ready: bool) -> Document:
 def _write(
     endpoints: Endpoints, group: Group, addresses: list[Document], existing: EndpointSlice | None, plan: Plan
 ) -> None:
-    family, ports = group
     labels = {**endpoints.metadata.labels, SERVICE_LABEL: endpoints.name, MANAGED_BY_LABEL: MANAGED_BY}
     if existing is None:
-        document = {
-            "apiVersion": EndpointSlice.API_VERSION,
-            "kind": EndpointSlice.KIND,
-            "metadata": {
-                "generateName": f"{endpoints.name[:GENERATED_BASE_MAX]}-",
-                "namespace": endpoints.namespace,
-                "labels": labels,
-                "ownerReferences": [controller_reference(endpoints)],
-            },
-            "addressType": family,
-            "endpoints": addresses,
-            "ports": [
-                {"name": name, "port": port, "protocol": protocol} | ({"appProtocol": app} if app else {})
-                for name, port, protocol, app in ports
-            ],
-        }
+        document = slice_document(endpoints, group, addresses, labels)
         plan.add(Create(document, endpoints.namespace), f"mirror {len(addresses)} addresses of {endpoints.key}")
         return
     patch: Document = {}

@@ -87,9 +87,7 @@ def _may_detach(view: View, node_name: str, now: dt.datetime, plan: Plan) -> boo
         return True
     if node is not None and any(taint.key == OUT_OF_SERVICE for taint in node.spec.taints):
         return True
-    if node is not None and any(
-        condition.type == "Ready" and condition.status == "True" for condition in node.status.conditions
-    ):
+    if node is not None and node.ready:
         return False
     remaining_s = FORCE_S - (now - view.idle.get(node_name, now)).total_seconds()
     if remaining_s > 0:

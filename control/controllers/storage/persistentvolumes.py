@@ -24,6 +24,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
+from control.controllers.framework.ownerreferences import remove_finalizer
 from control.controllers.storage.claimstatus import sync_status
 from control.controllers.storage.provisioning import claim_reference, directory_is_gone, is_copied, provision
 from control.controllers.storage.trash import Disposal, move_to_trash, namespace_uid_of
@@ -117,7 +118,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 def _reconcile_claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
     if claim.deleting:
         if not view.used and CLAIM_FINALIZER in claim.metadata.finalizers:
-            plan.add(_remove_finalizer(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
+            plan.add(remove_finalizer(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
     elif claim.spec.volume_name:
         _sync_claim(claim, view, now, plan)
     else:
@@ -260,9 +261,9 @@ def _reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, pl
         if phase != "Bound" and view.disposal is not None:
             move_to_trash(volume, view.disposal, now, plan)
         elif phase != "Bound" and VOLUME_FINALIZER in volume.metadata.finalizers:
-            plan.add(_remove_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} is not bound to a claim")
+            plan.add(remove_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} is not bound to a claim")
         elif phase != "Bound" and FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
-            plan.add(_remove_finalizer(volume, FINALIZER), f"the directory of {volume.name} has been deleted")
+            plan.add(remove_finalizer(volume, FINALIZER), f"the directory of {volume.name} has been deleted")
     elif phase != volume.status.phase:
         _set_phase(volume, phase, now, plan)
     elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
@@ -302,12 +303,6 @@ def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Pla
 
 def _claim_phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
     return UpdateStatus.of(claim, {"phase": phase})
-
-
-def _remove_finalizer(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
-    remaining = [name for name in obj.metadata.finalizers if name != finalizer]
-    patch = {"metadata": {"finalizers": remaining}}
-    return Patch.of(obj, patch, if_unchanged=True)
 
 
 class PersistentVolumeController(Controller[Key, View]):

@@ -17,6 +17,7 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
+from control.controllers.framework.ownerreferences import remove_finalizer
 from control.views.kinds import VolumeAttributesClass
 from steersman._reconciliation.intents import Failure, Patch, Plan, Result
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
@@ -40,12 +41,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         patch = {"metadata": {"finalizers": [*attributes_class.metadata.finalizers, FINALIZER]}}
         plan.add(Patch.of(attributes_class, patch, if_unchanged=True))
     elif attributes_class.deleting and has_finalizer and not view.used:
-        patch = {
-            "metadata": {"finalizers": [name for name in attributes_class.metadata.finalizers if name != FINALIZER]}
-        }
-        plan.add(
-            Patch.of(attributes_class, patch, if_unchanged=True), f"no claim or volume uses {attributes_class.name}"
-        )
+        plan.add(remove_finalizer(attributes_class, FINALIZER), f"no claim or volume uses {attributes_class.name}")
     return plan.result()
 
 

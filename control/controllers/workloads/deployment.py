@@ -37,7 +37,7 @@ from control.controllers.framework.controller import (
 from control.controllers.framework.dependents import Dependents
 from control.controllers.framework.ownerreferences import claim, controller_reference
 from control.controllers.workloads import rollback, rollout
-from control.controllers.workloads.deployment_status import StatusDraft, write_status
+from control.controllers.workloads.deployment_status import StatusDraft, complete, write_status
 from control.views.kinds import Deployment, Pod, ReplicaSet
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
@@ -360,7 +360,8 @@ def _write_sizes(current: _Round) -> None:
 def _delete_old_revisions(current: _Round) -> None:
     """After a completed rollout, delete the oldest empty ReplicaSets that exceed revisionHistoryLimit."""
     deployment = current.deployment
-    if not _is_complete(deployment):
+    status = deployment.status
+    if not complete(deployment, status) or status.observed_generation < deployment.metadata.generation:
         return
     idle = [
         rs
@@ -379,14 +380,6 @@ def _delete_old_revisions(current: _Round) -> None:
             Delete.of(rs, propagation="Background"),
             f"delete ReplicaSet {rs.name}: revisionHistoryLimit is {deployment.spec.revision_history_limit}",
         )
-
-
-def _is_complete(deployment: Deployment) -> bool:
-    status, desired = deployment.status, deployment.spec.replicas
-    return (
-        status.updated_replicas == status.replicas == status.available_replicas == desired
-        and status.observed_generation >= deployment.metadata.generation
-    )
 
 
 def still_running(pods: Sequence[Pod]) -> int:

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
-from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads import job_policies as policies
+from control.controllers.workloads import pods as workload_pods
 from control.controllers.workloads.pods import GENERATED_BASE_MAX, deletion_rank
 from control.views.kinds import Job, Pod
 from steersman._reconciliation.intents import Patch
@@ -66,14 +66,12 @@ def indexes_of(pods: Iterable[Pod]) -> set[int]:
 
 def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None) -> dict[str, Any]:
     """Build a pod from the Job's template. `replaced` is the last failed pod of the same index."""
-    template = msgspec.json.decode(job.spec.template)
-    meta, spec = template.get("metadata") or {}, template.get("spec") or {}
-    metadata = {key: dict(meta[key]) for key in ("labels", "annotations") if meta.get(key)}
-    finalizers = [name for name in meta.get("finalizers", ()) if name != FINALIZER]
-    base = f"{job.name[: GENERATED_BASE_MAX - 1]}-"
+    document = workload_pods.pod_document(job, msgspec.json.decode(job.spec.template))
+    metadata, spec = document["metadata"], document["spec"]
+    metadata["finalizers"] = [*(name for name in metadata.get("finalizers", ()) if name != FINALIZER), FINALIZER]
     if index is not None:
         suffix = f"-{index}-"
-        base = job.name[: GENERATED_BASE_MAX - len(suffix)] + suffix
+        metadata["generateName"] = job.name[: GENERATED_BASE_MAX - len(suffix)] + suffix
         metadata.setdefault("labels", {})[INDEX] = str(index)
         metadata.setdefault("annotations", {})[INDEX] = str(index)
         if job.spec.backoff_limit_per_index is not None:
@@ -84,18 +82,7 @@ def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None
         spec["hostname"] = f"{job.name}-{index}"
         for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
             _set_index_variable(container)
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            **metadata,
-            "generateName": base,
-            "namespace": job.namespace,
-            "finalizers": [*finalizers, FINALIZER],
-            "ownerReferences": [controller_reference(job)],
-        },
-        "spec": spec,
-    }
+    return document
 
 
 def _set_index_variable(container: dict[str, Any]) -> None:
