@@ -265,10 +265,6 @@ class MemberConfig:
             ("--audit-log-maxsize", self.audit_log_maxsize),
             ("--audit-log-maxbackup", self.audit_log_maxbackup or 0),
             ("--audit-log-maxage", self.audit_log_maxage or 0),
-        ):
-            if number < 0:
-                raise ConfigError(f"{flag} must not be negative")
-        for flag, number in (
             ("--default-unreachable-toleration", self.unreachable_toleration_s),
             ("--default-not-ready-toleration", self.not_ready_toleration_s),
         ):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,11 @@ from control.ca import files, rotation
 from control.ca.certificates import CertificateError, load_certificate
 from control.member.offline import fail
 from steersman.clock import SystemClock, rfc3339
+
+_dir_option = partial(click.option, "--dir", "folder", required=True, type=click.Path(path_type=Path))
+_copy_to_option = partial(
+    click.option, "--copy-to", multiple=True, type=click.Path(path_type=Path, exists=True, file_okay=False)
+)
 
 
 @click.group()
@@ -28,7 +34,7 @@ def pki() -> None:
 
 
 @pki.command("init")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory to write the CA to.")
+@_dir_option(help="Directory to write the CA to.")
 def pki_init(folder: Path) -> None:
     """Create the cluster CA (ca.crt and ca.key) and the first encryption key.
 
@@ -41,13 +47,7 @@ def pki_init(folder: Path) -> None:
 
 
 @pki.command("member")
-@click.option(
-    "--dir",
-    "folder",
-    required=True,
-    type=click.Path(path_type=Path),
-    help="Directory to write the certificate and key to.",
-)
+@_dir_option(help="Directory to write the certificate and key to.")
 @click.option("--ca-dir", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key.")
 @click.option("--name", required=True, help="Name of the member.")
 @click.option(
@@ -70,13 +70,7 @@ def pki_member(folder: Path, ca_dir: Path, name: str, addresses: tuple[str, ...]
 
 
 @pki.command("user")
-@click.option(
-    "--dir",
-    "folder",
-    required=True,
-    type=click.Path(path_type=Path),
-    help="Directory to write the certificate and key to.",
-)
+@_dir_option(help="Directory to write the certificate and key to.")
 @click.option("--ca-dir", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key.")
 @click.option("--name", required=True, help="Name of the user.")
 @click.option(
@@ -122,17 +116,10 @@ def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
 
 
 @pki.command("encryption-key")
-@click.option(
-    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with the CA and the key file."
-)
+@_dir_option(help="Directory with the CA and the key file.")
 @click.option("--rotate", is_flag=True, help="Add a new active key. The old keys can still decrypt.")
 @click.option("--drop", default="", metavar="ID", help="Remove an old key that is no longer in use.")
-@click.option(
-    "--copy-to",
-    multiple=True,
-    type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="Also copy the key file to this member's --pki-dir. Repeatable.",
-)
+@_copy_to_option(help="Also copy the key file to this member's --pki-dir. Repeatable.")
 def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Path, ...]) -> None:
     """Create, rotate, drop or list the keys that encrypt Secrets.
 
@@ -150,16 +137,9 @@ def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Pat
 
 
 @pki.command("service-account-key")
-@click.option(
-    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with the CA and the key file."
-)
+@_dir_option(help="Directory with the CA and the key file.")
 @click.option("--rotate", is_flag=True, help="Add a new signing key. Tokens signed by the old keys stay valid.")
-@click.option(
-    "--copy-to",
-    multiple=True,
-    type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="Also copy the key file to this member's --pki-dir. Repeatable.",
-)
+@_copy_to_option(help="Also copy the key file to this member's --pki-dir. Repeatable.")
 def pki_service_account_key(folder: Path, rotate: bool, copy_to: tuple[Path, ...]) -> None:
     """Rotate or list the keys that sign service account tokens.
 
@@ -176,15 +156,8 @@ def pki_service_account_key(folder: Path, rotate: bool, copy_to: tuple[Path, ...
 
 @pki.command("rotate-ca")
 @click.argument("step", type=click.Choice(["start", "switch", "finish"]))
-@click.option(
-    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key."
-)
-@click.option(
-    "--copy-to",
-    multiple=True,
-    type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="Also update this member's --pki-dir. Repeatable.",
-)
+@_dir_option(help="Directory with ca.crt and ca.key.")
+@_copy_to_option(help="Also update this member's --pki-dir. Repeatable.")
 @click.option(
     "--force", is_flag=True, help="Finish less than an hour after the switch, which invalidates pods' tokens."
 )
@@ -211,9 +184,7 @@ def pki_rotate_ca(step: rotation.Step, folder: Path, copy_to: tuple[Path, ...], 
 
 
 @pki.command("hash")
-@click.option(
-    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key."
-)
+@_dir_option(help="Directory with ca.crt and ca.key.")
 def pki_hash(folder: Path) -> None:
     """Print the CA's hash, for `steer-node run --ca-hash`.
 
