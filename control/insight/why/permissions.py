@@ -9,7 +9,7 @@ from typing import Final
 from control.insight.why import spelling
 from control.insight.why.explanation import Explanation, Field, listed, wrong
 from control.insight.why.fixes import Advice, Reason
-from control.insight.why.view import View
+from control.insight.why.view import View, per_view
 from steersman._document import Document
 from steersman.types import Pod
 from steersman_common.shell import shell_join
@@ -89,6 +89,7 @@ def _mismatches(rule: Document, verb: str, group: str, resource: str) -> list[st
     return [*fields, "resourceNames"] if rule.get("resourceNames") else fields
 
 
+@per_view
 def _near_miss(view: View, denial: re.Match[str]) -> str | None:
     """A binding that was probably meant to allow the request, and what is wrong with it."""
     user, namespace = denial["user"], denial["namespace"] or ""
