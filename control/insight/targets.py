@@ -30,6 +30,7 @@ from control.insight.state.families import controller
 from control.store.interface import KeyValue
 from steersman._document import Document
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.ipfamilies import host_port
 
 Labels = dict[str, str]
 Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}
@@ -161,7 +162,7 @@ def _host_port(host: str, port: int | None) -> str:
     >>> _host_port("fd00::1", 80), _host_port("10.0.0.1", None)
     ('[fd00::1]:80', '10.0.0.1')
     """
-    return host if port is None else f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return host if port is None else host_port(host, port)
 
 
 # --- roles ----------------------------------------------------------------------------------------------------------

@@ -36,6 +36,7 @@ from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.types import Node
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_common.ipfamilies import host_of
 from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
@@ -243,9 +244,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
 
     async def serving(self, node: str, csr_pem: bytes, context: Any) -> node_pb2.JoinResponse:
         """Issue the serving certificate for a node's kubelet API. Raises ApiError."""
-        peer = _host(unquote(context.peer()).partition(":")[2]).removeprefix("::ffff:")
+        peer = host_of(unquote(context.peer()).partition(":")[2]).removeprefix("::ffff:")
         try:
-            api_names = {*map(_host, self._members()), *self.member_names()}
+            api_names = {*map(host_of, self._members()), *self.member_names()}
             if self.pki is not None:
                 api_names.update(server_names(await asyncio.to_thread(self.pki.read, self.pki.certificate)))
             names = serving_names(await self._client.get(Node, node), peer, api_names)
@@ -257,10 +258,6 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         return node_pb2.JoinResponse(
             certificate_pem=certificate, ca_pem=self._authority.certificate_pem, members=list(self._members())
         )
-
-
-def _host(address: str) -> str:
-    return address.rpartition(":")[0].strip("[]")
 
 
 def _check_name(name: str) -> None:

@@ -21,6 +21,7 @@ from steersman import quantity
 from steersman._document import Document
 from steersman.v1 import objects_pb2, simulation_pb2
 from steersman_common.changes import changes
+from steersman_common.savedobjects import controller_of
 
 Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key
@@ -193,18 +194,14 @@ class _Owners:
     def workload(self, document: Document) -> str:
         """Return a name such as `deployment.apps/web`, or "" if the pod has no controller."""
         workload, namespace = "", document["metadata"].get("namespace", "")
-        owner = _controller(document)
-        while owner is not None:
+        owner = controller_of(document)
+        while owner:
             group = owner["apiVersion"].rpartition("/")[0]
             workload = f"{owner['kind'].lower()}{'.' if group else ''}{group}/{owner['name']}"
             key = f"/{group or 'core'}/{owner['kind'].lower()}s/{namespace}/{owner['name']}"
             kv = next((kv for state in self._states if (kv := state.get(key)) is not None), None)
-            owner = _controller(registry.decode_stored(kv.value)) if kv is not None else None
+            owner = controller_of(registry.decode_stored(kv.value)) if kv is not None else {}
         return workload
-
-
-def _controller(document: Document) -> Document | None:
-    return next((owner for owner in document["metadata"].get("ownerReferences", ()) if owner.get("controller")), None)
 
 
 def _compare(
@@ -248,7 +245,7 @@ def _match(
         else:
             result.removed.append(old)
     for new, document in created:
-        if new.kind == "ReplicaSet" and _controller(document) is not None:
+        if new.kind == "ReplicaSet" and controller_of(document):
             continue
         candidates = removed_by_workload.get((new.namespace, new.workload)) if new.workload else None
         if candidates and new.node:
