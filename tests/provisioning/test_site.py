@@ -21,7 +21,7 @@ TAKEN = "172.29.0.50"  # an address that two hosts have
 def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: Site) -> None:
     control, node = (*site.topology.controls, *site.topology.workers)
     site.on(control, "mkdir /etc/other && echo 'other 0123456789ab' >/etc/other/cluster")
-    site.on(control, "echo 'printf Welcome' >.bashrc")  # this precedes the output of every command
+    site.on(control, """echo 'printf Welcome; trap "echo Goodbye" EXIT' >.bashrc""")  # surrounds all output
     right = site.inventory
     site.inventory = copy.deepcopy(right)
     site.inventory["all"]["children"]["control"]["hosts"][control.name]["steersman_address"] = TAKEN

@@ -40,7 +40,7 @@
 
 - name: Save the facts
   ansible.builtin.set_fact:
-    common_look: "{{ common_looked.stdout_lines | last | from_json }}"
+    common_look: "{{ common_looked.stdout_lines | select('search', 'has_systemd') | last | from_json }}" # skips login scripts
     common_answered_at: "{{ now().timestamp() }}"
 
 - name: Check the host
