@@ -6,12 +6,12 @@ The messages are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), be
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping, Sized
 from typing import Any
 
 import msgspec
 
-from steersman.errors import ApiError, Cause, invalid
+from steersman.errors import Cause, invalid
 
 SHOWN_VALUE_LIMIT = 200  # characters of an invalid value that a message quotes: enough to recognize it
 PATH_LIMIT = 4096  # characters after which a path stops growing: a huge key is not copied for each value below it
@@ -115,15 +115,38 @@ class ErrorList:
         if why is not None:
             self.invalid(path, value, why)
 
+    def required_format(self, path: str, value: Any, problem_of: Callable[[Any], str | None]) -> None:
+        """Require a value, and check it with a function from `formats`."""
+        if not value:
+            self.required(path)
+        else:
+            self.format(path, value, problem_of(value))
+
+    def required_one_of(self, path: str, value: Any, supported: Iterable[str], if_missing: str = "") -> None:
+        if not value:
+            self.required(path, if_missing)
+        else:
+            self.one_of(path, value, supported)
+
+    def required_fields(self, path: str, parent: Mapping[str, Any], names: Iterable[str]) -> None:
+        for name in names:
+            if not parent.get(name):
+                self.required(f"{path}.{name}")
+
+    def unique(self, path: str, value: str, seen: set[str]) -> None:
+        """Refuse a value that is in `seen`, and add it there."""
+        if value in seen:
+            self.duplicate(path, value)
+        seen.add(value)
+
+    def max_items(self, path: str, items: Sized, limit: int) -> None:
+        if len(items) > limit:
+            self.too_many(path, len(items), limit)
+
     def refuse(self, kind: str, name: str, group: str) -> None:
         """Raise ApiError Invalid (422) if any errors were collected."""
-        if (error := refusal(kind, name, self, group)) is not None:
-            raise error
-
-
-def refusal(kind: str, name: str, errors: ErrorList, group: str = "") -> ApiError | None:
-    """Return the Invalid error for the collected causes, or None if there are none."""
-    causes = errors.causes[:CAUSE_LIMIT]
-    if len(errors.causes) > CAUSE_LIMIT:
-        causes.append(Cause("FieldValueTooMany", f"only the first {CAUSE_LIMIT} errors are shown"))
-    return invalid(kind, name, causes, group=group) if causes else None
+        causes = self.causes[:CAUSE_LIMIT]
+        if len(self.causes) > CAUSE_LIMIT:
+            causes.append(Cause("FieldValueTooMany", f"only the first {CAUSE_LIMIT} errors are shown"))
+        if causes:
+            raise invalid(kind, name, causes, group=group)

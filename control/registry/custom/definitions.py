@@ -142,10 +142,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
     if meta.get("name") != f"{names.get('plural', '')}.{group}":
         errors.invalid("metadata.name", meta.get("name", ""), 'must be spec.names.plural+"."+spec.group')
     scope = spec.get("scope")
-    if not scope:
-        errors.required("spec.scope")
-    else:
-        errors.one_of("spec.scope", scope, ("Cluster", "Namespaced"))
+    errors.required_one_of("spec.scope", scope, ("Cluster", "Namespaced"))
     if spec.get("preserveUnknownFields"):
         errors.invalid(
             "spec.preserveUnknownFields",
@@ -291,8 +288,7 @@ def _validate_scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> N
 
 
 def _validate_selectable_fields(fields: Any, raw: Any, path: str, errors: ErrorList) -> None:
-    if len(fields) > SELECTABLE_MAX:
-        errors.too_many(path, len(fields), SELECTABLE_MAX)
+    errors.max_items(path, fields, SELECTABLE_MAX)
     seen: set[str] = set()
     for index, field in enumerate(fields):
         field_path, text = f"{at(path, index)}.jsonPath", field.get("jsonPath") or ""
@@ -309,9 +305,7 @@ def _validate_selectable_fields(fields: Any, raw: Any, path: str, errors: ErrorL
             errors.invalid(field_path, text, "must not point to fields in metadata")
         elif node.get("type") not in ("string", "boolean", "integer"):
             errors.invalid(field_path, text, "must point to a field of type string, boolean or integer")
-        if text in seen:
-            errors.duplicate(field_path, text)
-        seen.add(text)
+        errors.unique(field_path, text, seen)
 
 
 def _validate_conversion(conversion: Mapping[str, Any], errors: ErrorList) -> None:
@@ -351,9 +345,7 @@ def validate_client_config(config: Any, path: str, errors: ErrorList) -> None:
         elif "?" in url or "#" in url or "@" in url:
             errors.invalid(f"{path}.url", url, "fragments, queries and user info are not permitted in the URL")
     if isinstance(service, dict):
-        for field in ("name", "namespace"):
-            if not service.get(field):
-                errors.required(f"{path}.service.{field}")
+        errors.required_fields(f"{path}.service", service, ("name", "namespace"))
         port = service.get("port", 443)
         errors.format(f"{path}.service.port", port, formats.port_number(port))
         url_path = service.get("path")

@@ -58,9 +58,7 @@ def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
         _validate_match(match, "spec.matchConstraints", errors)
     kind = spec.get("paramKind")
     if kind is not None:
-        for field in ("apiVersion", "kind"):
-            if not kind.get(field):
-                errors.required(f"spec.paramKind.{field}")
+        errors.required_fields("spec.paramKind", kind, ("apiVersion", "kind"))
     if not expressions.within_limit(spec, "spec", errors):
         return
     validate_match_conditions(spec.get("matchConditions") or (), "spec.matchConditions", errors)

@@ -51,9 +51,7 @@ def _validate_webhooks(document: Document, errors: ErrorList) -> None:
             errors.invalid(
                 f"{path}.name", name, problem or "should be a domain with at least three segments separated by dots"
             )
-        if name in names:
-            errors.duplicate(f"{path}.name", name)
-        names.add(name)
+        errors.unique(f"{path}.name", name, names)
         versions = hook.get("admissionReviewVersions") or []
         if not versions:
             errors.required(f"{path}.admissionReviewVersions", "must specify one of v1, v1beta1")
@@ -92,19 +90,13 @@ def validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> None
 
 
 def validate_match_conditions(conditions: Any, path: str, errors: ErrorList) -> None:
-    if len(conditions) > CONDITIONS_MAX:
-        errors.too_many(path, len(conditions), CONDITIONS_MAX)
+    errors.max_items(path, conditions, CONDITIONS_MAX)
     names: set[str] = set()
     for index, condition in enumerate(conditions):
         condition_path = at(path, index)
         name, expression = condition.get("name", ""), condition.get("expression", "")
-        if not name:
-            errors.required(f"{condition_path}.name")
-        else:
-            errors.format(f"{condition_path}.name", name, formats.qualified_name(name))
-        if name in names:
-            errors.duplicate(f"{condition_path}.name", name)
-        names.add(name)
+        errors.required_format(f"{condition_path}.name", name, formats.qualified_name)
+        errors.unique(f"{condition_path}.name", name, names)
         if not expression.strip():
             errors.required(f"{condition_path}.expression")
         elif problem := condition_problem(expression):

@@ -52,9 +52,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
         if spec.get("insecureSkipTLSVerify"):
             errors.invalid("spec.insecureSkipTLSVerify", True, "local APIServices may not have insecureSkipTLSVerify")
         return
-    for field in ("namespace", "name"):
-        if not service.get(field):
-            errors.required(f"spec.service.{field}")
+    errors.required_fields("spec.service", service, ("namespace", "name"))
     errors.format("spec.service.port", service["port"], formats.port_number(service["port"]))
     if spec.get("insecureSkipTLSVerify") and spec.get("caBundle"):
         errors.invalid("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present")

@@ -101,10 +101,7 @@ def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorLi
     """Validate a CrossVersionObjectReference. `core` allows the core API group."""
     for name in ("kind", "name"):
         text = reference.get(name, "")
-        if not text:
-            errors.required(f"{path}.{name}")
-        else:
-            errors.format(f"{path}.{name}", text, formats.path_segment(text))
+        errors.required_format(f"{path}.{name}", text, formats.path_segment)
     version = reference.get("apiVersion", "")
     if version.count("/") > 1:
         errors.invalid(f"{path}.apiVersion", version, f"unexpected GroupVersion string: {version}")

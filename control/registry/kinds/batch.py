@@ -228,8 +228,7 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
         errors.one_of(f"{path}.podReplacementPolicy", replacement, supported)
     if failure is not None:
         rules, rules_path = failure.get("rules", ()), f"{path}.podFailurePolicy.rules"
-        if len(rules) > RULES_MAX:
-            errors.too_many(rules_path, len(rules), RULES_MAX)
+        errors.max_items(rules_path, rules, RULES_MAX)
         names = {
             c.get("name") for kind in ("containers", "initContainers") for c in spec["template"]["spec"].get(kind, ())
         }
@@ -244,8 +243,7 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
     rules, rules_path = success.get("rules", ()), f"{path}.successPolicy.rules"
     if not rules:
         errors.required(rules_path, "at least one rules must be specified when the successPolicy is specified")
-    if len(rules) > RULES_MAX:
-        errors.too_many(rules_path, len(rules), RULES_MAX)
+    errors.max_items(rules_path, rules, RULES_MAX)
     for index, rule in enumerate(rules):
         if "succeededCount" not in rule and "succeededIndexes" not in rule:
             errors.required(
@@ -280,10 +278,12 @@ def _validate_failure_rule(
     rule: Mapping[str, Any], per_index: bool, names: set[Any], path: str, errors: ErrorList
 ) -> None:
     action, codes, conditions = rule.get("action", ""), rule.get("onExitCodes"), rule.get("onPodConditions", ())
-    if not action:
-        errors.required(f"{path}.action", "valid values: Count, FailIndex, FailJob, Ignore")
-    else:
-        errors.one_of(f"{path}.action", action, ("Count", "FailIndex", "FailJob", "Ignore"))
+    errors.required_one_of(
+        f"{path}.action",
+        action,
+        ("Count", "FailIndex", "FailJob", "Ignore"),
+        "valid values: Count, FailIndex, FailJob, Ignore",
+    )
     if action == "FailIndex" and not per_index:
         errors.invalid(f"{path}.action", action, "requires the backoffLimitPerIndex to be set")
     if codes is not None and conditions:
@@ -300,10 +300,7 @@ def _validate_failure_rule(
         return
     codes_path, values = f"{path}.onExitCodes", codes.get("values", [])
     operator = codes.get("operator", "")
-    if not operator:
-        errors.required(f"{codes_path}.operator", "valid values: In, NotIn")
-    else:
-        errors.one_of(f"{codes_path}.operator", operator, ("In", "NotIn"))
+    errors.required_one_of(f"{codes_path}.operator", operator, ("In", "NotIn"), "valid values: In, NotIn")
     if codes.get("containerName") and codes["containerName"] not in names:
         errors.invalid(f"{codes_path}.containerName", codes["containerName"], "must be one of the container names")
     if not values:

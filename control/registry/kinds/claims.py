@@ -62,9 +62,7 @@ def validate_claim_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -
 
 
 def _validate_data_source(source: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for name in ("name", "kind"):
-        if not source.get(name):
-            errors.required(f"{path}.{name}")
+    errors.required_fields(path, source, ("name", "kind"))
     if not source.get("apiGroup") and source.get("kind") != "PersistentVolumeClaim":
         errors.invalid(
             path, source.get("kind", ""), "must be 'PersistentVolumeClaim' when referencing the default apiGroup"

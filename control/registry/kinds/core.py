@@ -95,10 +95,7 @@ def _validate_node(document: Document, errors: ErrorList) -> None:
         key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
         errors.format(f"{taint_path}.key", key, formats.qualified_name(key))
         errors.format(f"{taint_path}.value", value, formats.label_value(value))
-        if not effect:
-            errors.required(f"{taint_path}.effect")
-        else:
-            errors.one_of(f"{taint_path}.effect", effect, TAINT_EFFECTS)
+        errors.required_one_of(f"{taint_path}.effect", effect, TAINT_EFFECTS)
         if (key, effect) in seen:
             errors.duplicate(taint_path, taint)
         seen.add((key, effect))

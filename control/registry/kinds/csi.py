@@ -42,12 +42,10 @@ def _validate_driver(document: Document, errors: ErrorList) -> None:
     errors.one_of("spec.fsGroupPolicy", spec["fsGroupPolicy"], ("ReadWriteOnceWithFSType", "File", "None"))
     for index, mode in enumerate(spec["volumeLifecycleModes"]):
         errors.one_of(at("spec.volumeLifecycleModes", index), mode, ("Persistent", "Ephemeral"))
-    seen = set()
+    seen: set[str] = set()
     for index, request in enumerate(spec.get("tokenRequests", ())):
         request_path, audience = at("spec.tokenRequests", index), request.get("audience", "")
-        if audience in seen:
-            errors.duplicate(f"{request_path}.audience", audience)
-        seen.add(audience)
+        errors.unique(f"{request_path}.audience", audience, seen)
         seconds = request.get("expirationSeconds")
         if seconds is not None and not 600 <= seconds <= 1 << 32:
             errors.invalid(
@@ -110,16 +108,11 @@ def _default_csi_node(document: Document) -> None:
 
 
 def _validate_csi_node(document: Document, errors: ErrorList) -> None:
-    seen = set()
+    seen: set[str] = set()
     for index, driver in enumerate(document["spec"]["drivers"]):
         driver_path, name = at("spec.drivers", index), driver.get("name", "")
-        if not name:
-            errors.required(f"{driver_path}.name")
-        else:
-            errors.format(f"{driver_path}.name", name, formats.driver_name(name))
-        if name in seen:
-            errors.duplicate(f"{driver_path}.name", name)
-        seen.add(name)
+        errors.required_format(f"{driver_path}.name", name, formats.driver_name)
+        errors.unique(f"{driver_path}.name", name, seen)
         if not driver.get("nodeID"):
             errors.required(f"{driver_path}.nodeID")
         errors.at_least(f"{driver_path}.allocatable.count", driver.get("allocatable", {}).get("count"), 0)
@@ -159,10 +152,7 @@ CSI_NODES = Resource(
 
 def _validate_capacity(document: Document, errors: ErrorList) -> None:
     name = document.get("storageClassName", "")
-    if not name:
-        errors.required("storageClassName")
-    else:
-        errors.format("storageClassName", name, formats.dns_subdomain(name))
+    errors.required_format("storageClassName", name, formats.dns_subdomain)
     if "nodeTopology" in document:
         validate_selector(document["nodeTopology"], "nodeTopology", errors)
     for field in ("capacity", "maximumVolumeSize"):
@@ -210,14 +200,8 @@ def _default_attachment(document: Document) -> None:
 def _validate_attachment(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
     attacher, node, source = spec.get("attacher", ""), spec.get("nodeName", ""), spec["source"]
-    if not attacher:
-        errors.required("spec.attacher")
-    else:
-        errors.format("spec.attacher", attacher, formats.driver_name(attacher))
-    if not node:
-        errors.required("spec.nodeName")
-    else:
-        errors.format("spec.nodeName", node, formats.dns_subdomain(node))
+    errors.required_format("spec.attacher", attacher, formats.driver_name)
+    errors.required_format("spec.nodeName", node, formats.dns_subdomain)
     if len(source) > 1:
         errors.forbidden("spec.source", "may not specify both inlineVolumeSpec and persistentVolumeName")
     elif not source.get("persistentVolumeName") and "inlineVolumeSpec" not in source:

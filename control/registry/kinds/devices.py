@@ -69,14 +69,7 @@ def _validate_config(config: Iterable[Mapping[str, Any]], path: str, errors: Err
         if opaque is None:
             errors.required(f"{item_path}.opaque")
         else:
-            _validate_driver(opaque.get("driver", ""), f"{item_path}.opaque.driver", errors)
-
-
-def _validate_driver(name: str, path: str, errors: ErrorList) -> None:
-    if not name:
-        errors.required(path)
-    else:
-        errors.format(path, name, formats.driver_name(name))
+            errors.required_format(f"{item_path}.opaque.driver", opaque.get("driver", ""), formats.driver_name)
 
 
 # --- DeviceClass --------------------------------------------------------------------------------------------------------
@@ -116,8 +109,7 @@ def _default_devices(spec: Mapping[str, Any]) -> None:
 def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     devices = spec.get("devices") or {}
     requests = devices.get("requests") or ()
-    if len(requests) > REQUESTS_MAX:
-        errors.too_many(f"{path}.devices.requests", len(requests), REQUESTS_MAX)
+    errors.max_items(f"{path}.devices.requests", requests, REQUESTS_MAX)
     names: set[str] = set()
     for index, request in enumerate(requests):
         item_path = at(f"{path}.devices.requests", index)
@@ -125,8 +117,7 @@ def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> 
         exactly, alternatives = request.get("exactly"), request.get("firstAvailable") or ()
         if (exactly is None) == (not alternatives):
             errors.invalid(item_path, request, "exactly one of `exactly` or `firstAvailable` is required")
-        if len(alternatives) > ALTERNATIVES_MAX:
-            errors.too_many(f"{item_path}.firstAvailable", len(alternatives), ALTERNATIVES_MAX)
+        errors.max_items(f"{item_path}.firstAvailable", alternatives, ALTERNATIVES_MAX)
         if exactly is not None:
             _validate_request(exactly, f"{item_path}.exactly", errors)
         subrequest_names: set[str] = set()
@@ -148,17 +139,12 @@ def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> 
 
 def _validate_name(name: str, seen: set[str], path: str, errors: ErrorList) -> None:
     errors.format(path, name, formats.dns_label(name))
-    if name in seen:
-        errors.duplicate(path, name)
-    seen.add(name)
+    errors.unique(path, name, seen)
 
 
 def _validate_request(request: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     name, mode = request.get("deviceClassName", ""), request["allocationMode"]
-    if not name:
-        errors.required(f"{path}.deviceClassName")
-    else:
-        errors.format(f"{path}.deviceClassName", name, formats.dns_subdomain(name))
+    errors.required_format(f"{path}.deviceClassName", name, formats.dns_subdomain)
     errors.one_of(f"{path}.allocationMode", mode, ("All", "ExactCount"))
     if mode == "ExactCount":
         errors.at_least(f"{path}.count", request["count"], 1)
@@ -239,7 +225,7 @@ def _default_slice(document: Document) -> None:
 
 def _validate_slice(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
-    _validate_driver(spec["driver"], "spec.driver", errors)
+    errors.required_format("spec.driver", spec["driver"], formats.driver_name)
     pool = spec["pool"]
     if not pool["name"]:
         errors.required("spec.pool.name")
@@ -255,8 +241,7 @@ def _validate_slice(document: Document, errors: ErrorList) -> None:
             "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required",
         )
     devices = spec.get("devices") or ()
-    if len(devices) > DEVICES_MAX:
-        errors.too_many("spec.devices", len(devices), DEVICES_MAX)
+    errors.max_items("spec.devices", devices, DEVICES_MAX)
     names: set[str] = set()
     for index, device in enumerate(devices):
         item_path = at("spec.devices", index)

@@ -31,24 +31,17 @@ def _default(document: Document) -> None:
 
 def _validate(document: Document, errors: ErrorList) -> None:
     address_type, endpoints, ports = document.get("addressType", ""), document["endpoints"], document.get("ports", [])
-    if not address_type:
-        errors.required("addressType")
-    else:
-        errors.one_of("addressType", address_type, ADDRESS_TYPES)
-    if len(endpoints) > ENDPOINTS_MAX:
-        errors.too_many("endpoints", len(endpoints), ENDPOINTS_MAX)
+    errors.required_one_of("addressType", address_type, ADDRESS_TYPES)
+    errors.max_items("endpoints", endpoints, ENDPOINTS_MAX)
     for index, endpoint in enumerate(endpoints):
         _validate_endpoint(endpoint, address_type, at("endpoints", index), errors)
-    if len(ports) > PORTS_MAX:
-        errors.too_many("ports", len(ports), PORTS_MAX)
-    names = set()
+    errors.max_items("ports", ports, PORTS_MAX)
+    names: set[str] = set()
     for index, port in enumerate(ports):
         port_path = at("ports", index)
         if port["name"]:
             errors.format(f"{port_path}.name", port["name"], formats.dns_label(port["name"]))
-        if port["name"] in names:
-            errors.duplicate(f"{port_path}.name", port["name"])
-        names.add(port["name"])
+        errors.unique(f"{port_path}.name", port["name"], names)
         errors.one_of(f"{port_path}.protocol", port["protocol"], PROTOCOLS)
         if "port" in port:
             errors.format(f"{port_path}.port", port["port"], formats.port_number(port["port"]))
@@ -58,8 +51,7 @@ def _validate_endpoint(endpoint: dict[str, Any], address_type: str, path: str, e
     addresses = endpoint.get("addresses", ())
     if not addresses:
         errors.required(f"{path}.addresses", "must contain at least 1 address")
-    if len(addresses) > ADDRESSES_MAX:
-        errors.too_many(f"{path}.addresses", len(addresses), ADDRESSES_MAX)
+    errors.max_items(f"{path}.addresses", addresses, ADDRESSES_MAX)
     for index, address in enumerate(addresses):
         errors.format(at(f"{path}.addresses", index), address, _address_problem(address, address_type))
     for name, check in (("hostname", formats.dns_label), ("nodeName", formats.dns_subdomain)):

@@ -45,10 +45,7 @@ def _validate_event(document: Document, errors: ErrorList) -> None:
 def _validate_recorder(document: Document, errors: ErrorList) -> None:
     """Check the fields that new-style events require: the reporter and the action."""
     controller = document.get("reportingComponent", "")
-    if not controller:
-        errors.required("reportingController")
-    else:
-        errors.format("reportingController", controller, formats.qualified_name(controller))
+    errors.required_format("reportingController", controller, formats.qualified_name)
     for name in ("reportingInstance", "action", "reason"):
         text = document.get(name, "")
         if not text:

@@ -36,9 +36,7 @@ def _validate_address(document: Document, errors: ErrorList) -> None:
     if parent is None:
         errors.required("spec.parentRef")
         return
-    for name in PARENT_FIELDS:
-        if not parent.get(name):
-            errors.required(f"spec.parentRef.{name}")
+    errors.required_fields("spec.parentRef", parent, PARENT_FIELDS)
     if parent.get("group"):
         errors.format("spec.parentRef.group", parent["group"], formats.dns_subdomain(parent["group"]))
 

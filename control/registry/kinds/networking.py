@@ -137,10 +137,7 @@ def _validate_backend(backend: Mapping[str, Any], path: str, errors: ErrorList) 
         errors.invalid(path, "", "resource or service backend is required")
     else:
         name, port = service.get("name", ""), service.get("port", {})
-        if not name:
-            errors.required(f"{path}.service.name")
-        else:
-            errors.format(f"{path}.service.name", name, formats.dns_label(name))
+        errors.required_format(f"{path}.service.name", name, formats.dns_label)
         if port.get("name") and port.get("number"):
             errors.invalid(f"{path}", "", "cannot set both port name & port number")
         elif port.get("name"):
@@ -156,10 +153,7 @@ def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorLi
     if reference.get("apiGroup") is not None:
         errors.format(f"{path}.apiGroup", reference["apiGroup"], formats.dns_subdomain(reference["apiGroup"]))
     for name in ("kind", "name"):
-        if not reference.get(name):
-            errors.required(f"{path}.{name}")
-        else:
-            errors.format(f"{path}.{name}", reference[name], formats.path_segment(reference[name]))
+        errors.required_format(f"{path}.{name}", reference.get(name), formats.path_segment)
 
 
 def _ingress_row(document: Document, now: dt.datetime) -> list[Any]:

@@ -118,9 +118,7 @@ def _validate_capacity(capacity: Mapping[str, Any], errors: ErrorList) -> None:
 
 def _validate_source(kind: str, spec: Mapping[str, Any], errors: ErrorList) -> None:
     source, path = spec[kind], f"spec.{kind}"
-    for name in _REQUIRED_SOURCE_FIELDS.get(kind, ()):
-        if not source.get(name):
-            errors.required(f"{path}.{name}")
+    errors.required_fields(path, source, _REQUIRED_SOURCE_FIELDS.get(kind, ()))
     volume_path = source.get("path", "")
     if kind in ("hostPath", "local") and ".." in volume_path.split("/"):
         errors.invalid(f"{path}.path", volume_path, "must not contain '..'")

@@ -199,16 +199,14 @@ def _default_limits(document: Document) -> None:
 
 
 def _validate_limits(document: Document, errors: ErrorList) -> None:
-    seen = set()
+    seen: set[str] = set()
     for index, limit in enumerate(document["spec"]["limits"]):
         item_path, kind = at("spec.limits", index), limit.get("type", "")
         if not kind:
             errors.required(f"{item_path}.type")
         elif problem := formats.qualified_name(kind):
             errors.invalid(f"{item_path}.type", kind, problem)
-        if kind in seen:
-            errors.duplicate(f"{item_path}.type", kind)
-        seen.add(kind)
+        errors.unique(f"{item_path}.type", kind, seen)
         _validate_limit(limit, kind, item_path, errors)
 
 

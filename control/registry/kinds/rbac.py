@@ -82,10 +82,7 @@ def _validate_role_ref(document: Document, errors: ErrorList, kinds: tuple[str, 
     errors.one_of("roleRef.apiGroup", role.get("apiGroup", ""), (GROUP,))
     errors.one_of("roleRef.kind", role.get("kind", ""), kinds)
     name = role.get("name", "")
-    if not name:
-        errors.required("roleRef.name")
-    else:
-        errors.format("roleRef.name", name, formats.path_segment(name))
+    errors.required_format("roleRef.name", name, formats.path_segment)
 
 
 def _validate_subject(subject: Mapping[str, Any], path: str, errors: ErrorList, *, namespaced: bool) -> None:

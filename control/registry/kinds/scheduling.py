@@ -91,10 +91,7 @@ PRIORITY_CLASSES = Resource(
 
 def _validate_runtime(document: Document, errors: ErrorList) -> None:
     handler = document.get("handler", "")
-    if not handler:
-        errors.required("handler")
-    else:
-        errors.format("handler", handler, formats.dns_label(handler))
+    errors.required_format("handler", handler, formats.dns_label)
     overhead = document.get("overhead", {})
     validate_resources({"limits": overhead.get("podFixed", {})}, "overhead.podFixed", errors)
     scheduling = document.get("scheduling", {})

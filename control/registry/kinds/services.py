@@ -206,10 +206,7 @@ def _validate_external_name(spec: Mapping[str, Any], errors: ErrorList) -> None:
         if spec.get(name) or (name == "clusterIPs" and spec.get("clusterIP")):
             errors.forbidden(f"spec.{name}", "may not be set for ExternalName services")
     host = spec.get("externalName", "").removesuffix(".")
-    if not host:
-        errors.required("spec.externalName")
-    else:
-        errors.format("spec.externalName", host, formats.dns_subdomain(host))
+    errors.required_format("spec.externalName", host, formats.dns_subdomain)
 
 
 def _validate_addresses(spec: Mapping[str, Any], errors: ErrorList) -> None:
@@ -252,15 +249,13 @@ def _validate_ports(spec: Mapping[str, Any], errors: ErrorList) -> None:
     ports = spec.get("ports", [])
     if not ports and spec["type"] != "ExternalName" and spec.get("clusterIP") != HEADLESS:
         errors.required("spec.ports")
-    names, numbers, node_ports = set(), set(), set()
+    names, numbers, node_ports = set[str](), set(), set()
     for index, port in enumerate(ports):
         port_path = at("spec.ports", index)
         name, number, protocol = port.get("name", ""), port.get("port", 0), port["protocol"]
         if name:
             errors.format(f"{port_path}.name", name, formats.dns_label(name))
-            if name in names:
-                errors.duplicate(f"{port_path}.name", name)
-            names.add(name)
+            errors.unique(f"{port_path}.name", name, names)
         elif len(ports) > 1:
             errors.required(f"{port_path}.name")
         errors.format(f"{port_path}.port", number, formats.port_number(number))

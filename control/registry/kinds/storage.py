@@ -116,10 +116,7 @@ STORAGE_CLASSES = Resource(
 
 
 def _validate_attributes(document: Document, errors: ErrorList) -> None:
-    if not document.get("driverName"):
-        errors.required("driverName")
-    else:
-        errors.format("driverName", document["driverName"], formats.driver_name(document["driverName"]))
+    errors.required_format("driverName", document.get("driverName"), formats.driver_name)
     if not document.get("parameters"):
         errors.required("parameters", "must contain at least one key/value pair")
     _validate_parameters(document.get("parameters", {}), errors)

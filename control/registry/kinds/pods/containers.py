@@ -108,8 +108,7 @@ def _validate_restart_policy(container: Container, path: str, errors: ErrorList)
         errors.one_of(f"{path}.restartPolicy", policy, ("Always", "Never", "OnFailure"))
     elif rules:
         errors.required(f"{path}.restartPolicy", "must specify restartPolicy when restart rules are used")
-    if len(rules) > RULES_MAX:
-        errors.too_many(f"{path}.restartPolicyRules", len(rules), RULES_MAX)
+    errors.max_items(f"{path}.restartPolicyRules", rules, RULES_MAX)
     for index, rule in enumerate(rules):
         item_path, codes = at(f"{path}.restartPolicyRules", index), rule.get("exitCodes")
         errors.one_of(f"{item_path}.action", rule.get("action", ""), ("Restart", "RestartAllContainers"))
@@ -128,9 +127,7 @@ def validate_container(container: Container, path: str, pod: PodContext, errors:
         errors.required(f"{path}.name")
     else:
         errors.format(f"{path}.name", name, formats.dns_label(name))
-        if name in pod.names:
-            errors.duplicate(f"{path}.name", name)
-        pod.names.add(name)
+        errors.unique(f"{path}.name", name, pod.names)
     if not container.get("image"):
         errors.required(f"{path}.image")
     errors.one_of(f"{path}.terminationMessagePolicy", container.get("terminationMessagePolicy"), MESSAGE_POLICIES)
@@ -161,10 +158,7 @@ def _validate_ports(ports: Any, path: str, errors: ErrorList) -> None:
             elif name in names:
                 errors.duplicate(f"{item_path}.name", name)
             names.add(name)
-        if not number:
-            errors.required(f"{item_path}.containerPort")
-        else:
-            errors.format(f"{item_path}.containerPort", number, formats.port_number(number))
+        errors.required_format(f"{item_path}.containerPort", number, formats.port_number)
         if port.get("hostPort"):
             errors.format(f"{item_path}.hostPort", port["hostPort"], formats.port_number(port["hostPort"]))
         errors.one_of(f"{item_path}.protocol", port.get("protocol"), PROTOCOLS)
@@ -182,9 +176,7 @@ def _validate_host_ports(containers: Any, path: str, errors: ErrorList) -> None:
     for item_path, port in _host_ports(containers, path):
         if port.get("hostPort"):
             host_port = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port['hostPort']}"
-            if host_port in seen:
-                errors.duplicate(item_path, host_port)
-            seen.add(host_port)
+            errors.unique(item_path, host_port, seen)
 
 
 def _validate_host_network(containers: Any, path: str, errors: ErrorList, *, is_pod: bool) -> None:
@@ -282,13 +274,8 @@ def _validate_resize_policy(policies: Any, path: str, pod: PodContext, errors: E
     seen: set[str] = set()
     for index, policy in enumerate(policies):
         name, restart = policy.get("resourceName", ""), policy.get("restartPolicy", "")
-        if name in seen:
-            errors.duplicate(at(path, index), name)
-        seen.add(name)
+        errors.unique(at(path, index), name, seen)
         for value, supported in ((name, ("cpu", "memory")), (restart, ("NotRequired", "RestartContainer"))):
-            if not value:
-                errors.required(path)
-            else:
-                errors.one_of(path, value, supported)
+            errors.required_one_of(path, value, supported)
         if pod.restart_policy == "Never" and restart != "NotRequired":
             errors.invalid(path, restart, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")

@@ -45,10 +45,7 @@ def validate_env(variables: Any, path: str, errors: ErrorList) -> None:
     """Validate a container's `env`."""
     for index, variable in enumerate(variables):
         item_path, name = at(path, index), variable.get("name", "")
-        if not name:
-            errors.required(f"{item_path}.name")
-        else:
-            errors.format(f"{item_path}.name", name, formats.env_name(name))
+        errors.required_format(f"{item_path}.name", name, formats.env_name)
         if "valueFrom" in variable:
             _validate_value_from(variable, f"{item_path}.valueFrom", errors)
 
@@ -65,7 +62,7 @@ def _validate_value_from(variable: Mapping[str, Any], path: str, errors: ErrorLi
             case "configMapKeyRef" | "secretKeyRef":
                 name = reference.get("name", "")
                 errors.format(f"{source_path}.name", name, formats.dns_subdomain(name))
-                _require_key(reference, source_path, errors)
+                errors.required_format(f"{source_path}.key", reference.get("key"), formats.config_key)
             case "fileKeyRef":
                 _validate_file_ref(reference, source_path, errors)
     if not source:
@@ -76,21 +73,10 @@ def _validate_value_from(variable: Mapping[str, Any], path: str, errors: ErrorLi
         errors.invalid(path, "", "may not have more than one field specified at a time")
 
 
-def _require_key(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    key = reference.get("key", "")
-    if not key:
-        errors.required(f"{path}.key")
-    else:
-        errors.format(f"{path}.key", key, formats.config_key(key))
-
-
 def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _backstep_problem)):
         value = reference.get(name, "")
-        if not value:
-            errors.required(f"{path}.{name}")
-        else:
-            errors.format(f"{path}.{name}", value, check(value))
+        errors.required_format(f"{path}.{name}", value, check)
 
 
 def _backstep_problem(value: str) -> str | None:
@@ -106,10 +92,7 @@ def validate_env_from(sources: Any, path: str, errors: ErrorList) -> None:
         present = [kind for kind in ("configMapRef", "secretRef") if kind in source]
         for kind in present:
             name = source[kind].get("name", "")
-            if not name:
-                errors.required(f"{item_path}.{kind}.name")
-            else:
-                errors.format(f"{item_path}.{kind}.name", name, formats.dns_subdomain(name))
+            errors.required_format(f"{item_path}.{kind}.name", name, formats.dns_subdomain)
         if not present:
             errors.invalid(path, "", "must specify one of: `configMapRef` or `secretRef`")
         elif len(present) > 1:

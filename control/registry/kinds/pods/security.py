@@ -117,10 +117,7 @@ def _validate_profiles(context: Context, path: str, errors: ErrorList) -> None:
             continue
         profile, field_path = context[name], f"{path}.{name}"
         kind, file = profile.get("type", ""), profile.get("localhostProfile")
-        if not kind:
-            errors.required(f"{field_path}.type", f"type is required when {name} is set")
-        else:
-            errors.one_of(f"{field_path}.type", kind, PROFILE_TYPES)
+        errors.required_one_of(f"{field_path}.type", kind, PROFILE_TYPES, f"type is required when {name} is set")
         if kind == "Localhost":
             if file is None or (name == "appArmorProfile" and not file.strip()):
                 errors.required(f"{field_path}.localhostProfile", f"must be set when {title} type is Localhost")

@@ -144,9 +144,7 @@ def _validate_gates(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
     for index, name in enumerate(gates):
         item_path = at(f"{path}.schedulingGates", index)
         errors.format(item_path, name, formats.qualified_name(name))
-        if name in seen:
-            errors.duplicate(item_path, name)
-        seen.add(name)
+        errors.unique(item_path, name, seen)
     for index, gate in enumerate(spec.get("readinessGates", ())):
         kind = gate.get("conditionType", "")
         errors.format(f"{at(f'{path}.readinessGates', index)}.conditionType", kind, formats.qualified_name(kind))

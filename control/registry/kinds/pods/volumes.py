@@ -87,9 +87,7 @@ def validate_volumes(volumes: Any, path: str, errors: ErrorList) -> None:
 
 def validate_source(kind: str, source: Source, path: str, errors: ErrorList) -> None:
     """Check one source of a volume."""
-    for name in REQUIRED.get(kind, ()):
-        if not source.get(name):
-            errors.required(f"{path}.{name}")
+    errors.required_fields(path, source, REQUIRED.get(kind, ()))
     if validator := _SOURCE_VALIDATORS.get(kind):
         validator(source, path, errors)
 
@@ -116,9 +114,7 @@ def _files(source: Source, path: str, errors: ErrorList) -> None:
 def _validate_items(source: Source, path: str, errors: ErrorList) -> None:
     for index, item in enumerate(source.get("items", ())):
         item_path = at(f"{path}.items", index)
-        for name in ("key", "path"):
-            if not item.get(name):
-                errors.required(f"{item_path}.{name}")
+        errors.required_fields(item_path, item, ("key", "path"))
         validate_file_path(item.get("path", ""), f"{item_path}.path", errors)
         _validate_mode(item, item_path, "mode", errors)
 
