@@ -133,7 +133,7 @@ class Resource:
     version: str
     kind: str
     plural: str
-    singular: str
+    singular: str = ""  # empty: the kind in lower case
     short_names: tuple[str, ...] = ()
     namespaced: bool = True
     categories: tuple[str, ...] = ()
@@ -171,6 +171,9 @@ class Resource:
     before_delete: Callable[[Document, str], None] = field(default=lambda _document, _timestamp: None)
     deprecation: str = ""  # the warning for clients that request this version over REST, or write it
     virtual: bool = False  # whether the kind is served by `control.api.virtual` instead of being stored
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "singular", self.singular or self.kind.lower())
 
     # Derived values are cached, because every request reads them many times.
 

@@ -20,7 +20,6 @@ SCALES: Final = Resource(  # not served; only used to print a Scale as a Table
     version="v1",
     kind="Scale",
     plural="scales",
-    singular="scale",
     columns=(
         NAME,
         Column("Desired", "integer", "Desired number of replicas"),

@@ -384,7 +384,6 @@ DEFINITIONS = Resource(
     version="v1",
     kind="CustomResourceDefinition",
     plural="customresourcedefinitions",
-    singular="customresourcedefinition",
     short_names=("crd", "crds"),
     categories=("api-extensions",),
     namespaced=False,

@@ -211,7 +211,7 @@ def _kind(
         version=version["name"],
         kind=names["kind"],
         plural=names["plural"],
-        singular=names.get("singular") or names["kind"].lower(),
+        singular=names.get("singular", ""),
         short_names=tuple(names.get("shortNames") or ()),
         categories=tuple(names.get("categories") or ()),
         namespaced=spec["scope"] == "Namespaced",

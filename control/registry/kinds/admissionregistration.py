@@ -113,7 +113,6 @@ def _webhooks(kind: str) -> Resource:
         version="v1",
         kind=kind,
         plural=f"{kind.lower()}s",
-        singular=kind.lower(),
         categories=("api-extensions",),
         namespaced=False,
         default=_default_webhooks,

@@ -78,7 +78,6 @@ API_SERVICES: Final = Resource(
     version="v1",
     kind="APIService",
     plural="apiservices",
-    singular="apiservice",
     categories=("api-extensions",),
     namespaced=False,
     subresources=("status",),

@@ -259,7 +259,6 @@ HORIZONTAL_POD_AUTOSCALERS = Resource(
     version="v2",
     kind="HorizontalPodAutoscaler",
     plural="horizontalpodautoscalers",
-    singular="horizontalpodautoscaler",
     short_names=("hpa",),
     categories=("all",),
     subresources=("status",),

@@ -255,7 +255,6 @@ CERTIFICATE_SIGNING_REQUESTS: Final = Resource(
     version="v1",
     kind="CertificateSigningRequest",
     plural="certificatesigningrequests",
-    singular="certificatesigningrequest",
     short_names=("csr",),
     namespaced=False,
     subresources=("status", "approval"),

@@ -90,7 +90,6 @@ TRUST_BUNDLES = Resource(
     version="v1",
     kind="ClusterTrustBundle",
     plural="clustertrustbundles",
-    singular="clustertrustbundle",
     namespaced=False,
     name_format=_name_problem,
     default=_default,

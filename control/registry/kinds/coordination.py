@@ -24,7 +24,6 @@ LEASES = Resource(
     version="v1",
     kind="Lease",
     plural="leases",
-    singular="lease",
     default=_default,
     validate=_validate,
     columns=(NAME, Column("Holder", description="Identity of the current holder"), AGE),

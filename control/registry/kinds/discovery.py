@@ -97,7 +97,6 @@ ENDPOINT_SLICES = Resource(
     version="v1",
     kind="EndpointSlice",
     plural="endpointslices",
-    singular="endpointslice",
     default=_default,
     validate=_validate,
     validate_update=_validate_update,

@@ -88,7 +88,6 @@ ENDPOINTS = Resource(
     version="v1",
     kind="Endpoints",
     plural="endpoints",
-    singular="endpoints",
     short_names=("ep",),
     default=_default,
     validate=_validate,

@@ -110,7 +110,6 @@ def _kind(
         version=VERSION,
         kind=kind,
         plural=plural,
-        singular=kind.lower(),
         namespaced=namespaced,
         verbs=("get", "list"),
         virtual=True,

@@ -60,7 +60,6 @@ POD_DISRUPTION_BUDGETS = Resource(
     version="v1",
     kind="PodDisruptionBudget",
     plural="poddisruptionbudgets",
-    singular="poddisruptionbudget",
     short_names=("pdb",),
     name_format=formats.path_segment,
     subresources=("status",),

@@ -27,7 +27,6 @@ def _review(
         version=version,
         kind=kind,
         plural=f"{kind.lower()}s",
-        singular=kind.lower(),
         namespaced=namespaced,
         verbs=("create",),
         virtual=True,

@@ -11,7 +11,6 @@ SERVICE_ACCOUNTS = Resource(
     version="v1",
     kind="ServiceAccount",
     plural="serviceaccounts",
-    singular="serviceaccount",
     short_names=("sa",),
     subresources=("token",),
     columns=(NAME, AGE),

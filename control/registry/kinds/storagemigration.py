@@ -41,7 +41,6 @@ STORAGE_VERSION_MIGRATIONS = Resource(
     version="v1",
     kind="StorageVersionMigration",
     plural="storageversionmigrations",
-    singular="storageversionmigration",
     namespaced=False,
     subresources=("status",),
     default=_default,

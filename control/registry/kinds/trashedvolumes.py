@@ -72,7 +72,6 @@ TRASHED_VOLUMES: Final = CustomKind(
     version="v1",
     kind=TrashedVolume.KIND,
     plural=TrashedVolume.PLURAL,
-    singular="trashedvolume",
     namespaced=False,
     strategic=False,
     validate=_validate,
