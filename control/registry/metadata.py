@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.context import Context
+from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at
 
 ANNOTATIONS_LIMIT: Final = 256 << 10  # bytes of all keys and values together: Kubernetes' limit
@@ -68,11 +69,7 @@ def generated_name(base: str, suffix: str) -> str:
 
 def fill_for_update(metadata: dict[str, Any], old: Mapping[str, Any]) -> None:
     """Copy the server-owned fields and generateName from the stored object."""
-    for name in CARRIED_OVER:
-        if name in old:
-            metadata[name] = old[name]
-        else:
-            metadata.pop(name, None)
+    copy_fields(metadata, old, *CARRIED_OVER)
     metadata.pop("selfLink", None)
     metadata["resourceVersion"] = old.get("resourceVersion", "")
 

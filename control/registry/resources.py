@@ -66,8 +66,8 @@ def _all_updates_valid(_new: Document, _old: Document, _problems: ErrorList) -> 
 class ScalePaths:
     """The paths of a document's replica counts, and of its label selector in string form."""
 
-    spec: tuple[str, ...]
-    status: tuple[str, ...]
+    spec: tuple[str, ...] = ("spec", "replicas")
+    status: tuple[str, ...] = ("status", "replicas")
     selector: tuple[str, ...] | None = None
 
 
@@ -167,7 +167,7 @@ class Resource:
     status_is_data: bool = False  # whether status is written like any field: custom kinds without the subresource
     ratchets: bool = False  # whether `validate_update` validates the whole object, except for unchanged fields
     strategic: bool = True  # whether strategic merge patches are supported
-    scale_paths: ScalePaths | None = None  # None: the scale subresource uses the standard fields
+    scale_paths: ScalePaths = field(default_factory=ScalePaths)
     before_delete: Callable[[Document, str], None] = field(default=lambda _document, _timestamp: None)
     deprecation: str = ""  # the warning for clients that request this version over REST, or write it
     virtual: bool = False  # whether the kind is served by `control.api.virtual` instead of being stored

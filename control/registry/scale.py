@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control.registry.codec import copy
+from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource, ScalePaths
+from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed
 from control.registry.strategy import check_preconditions
 from control.registry.tables import created
@@ -34,6 +35,8 @@ SCALES: Final = Resource(  # not served; only used to print a Scale as a Table
     ],
 )
 
+_METADATA_FIELDS: Final = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
+
 
 def _require_scale(resource: Resource) -> None:
     if "scale" not in resource.subresources:
@@ -47,45 +50,22 @@ def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
         ApiError: 404, the kind can't be scaled.
     """
     _require_scale(resource)
-    meta, spec = document["metadata"], document.get("spec", {})
-    if resource.scale_paths is not None:
-        return _custom_scale(resource.scale_paths, document)
-    selector = spec.get("selector")
-    if resource.kind == "ReplicationController":  # its selector is a plain map of labels
-        selector = {"matchLabels": selector}
-    return {
-        "kind": "Scale",
-        "apiVersion": "autoscaling/v1",
-        "metadata": {name: meta[name] for name in _METADATA_FIELDS if name in meta},
-        "spec": {"replicas": spec.get("replicas", 0)},
-        "status": {
-            "replicas": document.get("status", {}).get("replicas", 0),
-            "selector": str(parsed(selector)),
-        },
-    }
-
-
-_METADATA_FIELDS: Final = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
-
-
-def _custom_scale(paths: ScalePaths, document: Mapping[str, Any]) -> Document:
-    meta = document["metadata"]
-    status: Document = {"replicas": _value_at(document, paths.status) or 0}
+    meta, paths = document["metadata"], resource.scale_paths
+    status: Document = {"replicas": value_at(document, paths.status) or 0}
     if paths.selector is not None:
-        status["selector"] = _value_at(document, paths.selector) or ""
+        status["selector"] = value_at(document, paths.selector) or ""
+    elif not resource.is_custom:
+        selector = value_at(document, ("spec", "selector"))
+        if resource.kind == "ReplicationController":  # its selector is a plain map of labels
+            selector = {"matchLabels": selector}
+        status["selector"] = str(parsed(selector))
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
         "metadata": {name: meta[name] for name in _METADATA_FIELDS if name in meta},
-        "spec": {"replicas": _value_at(document, paths.spec) or 0},
+        "spec": {"replicas": value_at(document, paths.spec) or 0},
         "status": status,
     }
-
-
-def _value_at(value: Any, path: tuple[str, ...]) -> Any:
-    for name in path:
-        value = value.get(name) if isinstance(value, dict) else None
-    return value
 
 
 def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[str, Any]) -> Document:
@@ -110,7 +90,7 @@ def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[st
     errors.refuse("Scale", current["metadata"]["name"], "autoscaling")
     document = copy(dict(current))
     parent = document
-    *parent_path, last = resource.scale_paths.spec if resource.scale_paths is not None else ("spec", "replicas")
+    *parent_path, last = resource.scale_paths.spec
     for name in parent_path:
         parent = parent.setdefault(name, {})
     parent[last] = replicas

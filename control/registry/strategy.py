@@ -23,6 +23,7 @@ from typing import Any, Final
 from control.registry import metadata, unsupported
 from control.registry.codec import copy
 from control.registry.context import IGNORE, Context
+from control.registry.documents import copy_fields, overwrite
 from control.registry.fielderrors import ErrorList, TooManyErrors
 from control.registry.kinds.core import NAMESPACES
 from control.registry.kinds.pods.lifecycle import grace_period
@@ -107,16 +108,16 @@ def prepare_update(
             _update_whole(resource, document, old, errors)
         case name if name in resource.subresource_updates:
             update = resource.subresource_updates[name]
-            _replace(document, update.prepare(document, copy(old), context.timestamp))
+            overwrite(document, update.prepare(document, copy(old), context.timestamp))
             _validate_metadata(resource, document["metadata"], errors)
             update.validate(document, old, errors)
         case "status" if resource.has_status:
-            _replace(document, _with_status(document, old, resource.status_metadata))
+            overwrite(document, _with_status(document, old, resource.status_metadata))
             _validate_metadata(resource, document["metadata"], errors)
             resource.validate_status(document, old, errors)
         case "finalize" if "finalize" in resource.subresources:
             finalizers = document.get("spec", {}).get("finalizers", [])
-            _replace(document, copy(old))
+            overwrite(document, copy(old))
             document["spec"]["finalizers"] = finalizers
         case _:
             raise ApiError("NotFound", f"{resource.qualified} have no subresource {subresource!r} that can be updated")
@@ -208,17 +209,8 @@ def _with_status(document: Document, old: Document, metadata_parts: tuple[str, .
     """Return the stored object with the request's status and the request's `metadata_parts`."""
     result = {**old, "metadata": dict(old["metadata"])}
     result["status"] = document.get("status", {})
-    for name in metadata_parts:
-        if name in document["metadata"]:
-            result["metadata"][name] = document["metadata"][name]
-        else:
-            result["metadata"].pop(name, None)
+    copy_fields(result["metadata"], document["metadata"], *metadata_parts)
     return result
-
-
-def _replace(document: Document, replacement: Document) -> None:
-    document.clear()
-    document.update(replacement)
 
 
 def _check_identity(resource: Resource, meta: Document, old: Mapping[str, Any]) -> None:

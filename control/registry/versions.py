@@ -16,6 +16,7 @@ from dataclasses import replace
 from typing import Any
 
 from control.registry.codec import copy
+from control.registry.documents import overwrite
 from control.registry.fielderrors import ErrorList
 from control.registry.resources import Resource
 from steersman._document import Document
@@ -64,14 +65,14 @@ def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, 
         def apply_change(document: Document) -> None:
             stored = as_hub(copy(document))
             change(stored)
-            _replace(document, as_served(stored))
+            overwrite(document, as_served(stored))
 
         return apply_change
 
     def prepare_for_update(new: Document, old: Document) -> None:
         stored = as_hub(copy(new))
         hub.prepare_for_update(stored, as_hub(copy(old)))
-        _replace(new, as_served(stored))
+        overwrite(new, as_served(stored))
 
     def validate(document: Document, errors: ErrorList) -> None:
         hub.validate(as_hub(copy(document)), errors)
@@ -109,8 +110,3 @@ def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, 
         "conversion": PureConversion(as_hub, as_served),
     }
     return replace(hub, **(attributes | overrides))
-
-
-def _replace(document: Document, replacement: Document) -> None:
-    document.clear()
-    document.update(replacement)

@@ -17,8 +17,9 @@ from control import registry
 from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.ca.identity import Caller
-from control.registry.custom.definitions import CLEANUP, DEFINITIONS, condition, set_condition
+from control.registry.custom.definitions import CLEANUP, DEFINITIONS, set_condition
 from control.registry.custom.naming import accepted
+from control.registry.documents import condition
 from control.registry.fielderrors import at
 from control.store.interface import Event, KeyValue
 from steersman._document import Document

@@ -212,7 +212,7 @@ def _parent_config(resource: Resource, scale: Document) -> Document:
     if type(replicas) is not int:
         raise bad_request(f"spec.replicas: expected numeric (int or float), got {format_value(replicas)}")
     config: Any = replicas
-    for name in reversed(resource.scale_paths.spec if resource.scale_paths is not None else ("spec", "replicas")):
+    for name in reversed(resource.scale_paths.spec):
         config = {name: config}
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}, **config}
 

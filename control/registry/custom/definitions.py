@@ -22,6 +22,7 @@ from control.registry.custom.rules import compile_rules
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.structural import structural_problems
 from control.registry.custom.values import validate
+from control.registry.documents import condition
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.resources import Column, Resource
 from steersman._document import Document
@@ -31,12 +32,6 @@ PATTERN_LIMIT: Final = 2_000_000  # RE2 instructions of all patterns: about a se
 SELECTABLE_MAX: Final = 8
 CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # supported versions of ConversionReview
 APPROVED: Final = "api-approved.kubernetes.io"
-
-
-def condition(document: Mapping[str, Any], condition_type: str) -> Mapping[str, Any]:
-    """Return the definition's condition of the given type, or an empty mapping."""
-    conditions = ((document.get("status") or {}).get("conditions")) or ()
-    return next((existing for existing in conditions if existing.get("type") == condition_type), {})
 
 
 def is_established(document: Mapping[str, Any]) -> bool:

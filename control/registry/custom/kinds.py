@@ -232,7 +232,7 @@ def _kind(
         status_is_data=not has_status,
         ratchets=True,
         strategic=False,
-        scale_paths=None
+        scale_paths=ScalePaths()
         if scale is None
         else ScalePaths(
             tuple(scale["specReplicasPath"].split(".")[1:]),

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from control.registry.codec import copy
-from control.registry.custom.definitions import condition, set_condition
+from control.registry.custom.definitions import set_condition
+from control.registry.documents import condition
 from steersman._document import Document
 
 

@@ -10,7 +10,7 @@ import datetime as dt
 from collections.abc import Mapping
 from typing import Any, Final
 
-from control.registry import formats
+from control.registry import documents, formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
@@ -60,8 +60,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
 
 def availability(document: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the Available condition, or an empty mapping if there is none yet."""
-    conditions = (document.get("status") or {}).get("conditions") or ()
-    return next((condition for condition in conditions if condition.get("type") == "Available"), {})
+    return documents.condition(document, "Available")
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:

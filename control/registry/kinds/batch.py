@@ -15,6 +15,7 @@ import msgspec
 from control import cron
 from control.registry import formats
 from control.registry.codec import copy
+from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.apps import TEMPLATE_COLUMNS, template_cells
 from control.registry.kinds.core import AGE, NAME
@@ -328,15 +329,15 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
         errors.immutable(f"spec.{name}", after.get(name), before.get(name))
     new_template, old_template = copy({"t": after["template"]})["t"], before["template"]
     if _is_suspended(old):  # scheduling fields, metadata and resources may change while suspended
-        for name in ("affinity", "nodeSelector", "tolerations", "schedulingGates"):
-            _copy_field(new_template["spec"], old_template["spec"], name)
-        for name in ("labels", "annotations"):
-            _copy_field(new_template["metadata"], old_template["metadata"], name)
+        copy_fields(
+            new_template["spec"], old_template["spec"], "affinity", "nodeSelector", "tolerations", "schedulingGates"
+        )
+        copy_fields(new_template["metadata"], old_template["metadata"], "labels", "annotations")
         for kind in ("containers", "initContainers"):
             for new_container, old_container in zip(
                 new_template["spec"].get(kind, ()), old_template["spec"].get(kind, ()), strict=False
             ):
-                _copy_field(new_container, old_container, "resources")
+                copy_fields(new_container, old_container, "resources")
     errors.immutable("spec.template", new_template, old_template)
 
 
@@ -349,13 +350,6 @@ def _is_suspended(job: Document) -> bool:
 
 def _true_conditions(status: Mapping[str, Any]) -> set[str]:
     return {condition.get("type") for condition in status.get("conditions", ()) if condition.get("status") == "True"}
-
-
-def _copy_field(target: Document, source: Mapping[str, Any], name: str) -> None:
-    if name in source:
-        target[name] = source[name]
-    else:
-        target.pop(name, None)
 
 
 def _validate_job_status(new: Document, old: Document, errors: ErrorList) -> None:

@@ -10,6 +10,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final
 
+from control.registry.documents import condition
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
@@ -86,18 +87,13 @@ def _validate_names(rule: Mapping[str, Any], path: str, fields: tuple[str, ...],
 
 def _flow_row(document: Document, now: dt.datetime) -> list[Any]:
     spec = document["spec"]
-    dangling = [
-        condition.get("status", "?")
-        for condition in document.get("status", {}).get("conditions") or ()
-        if condition.get("type") == "Dangling"
-    ]
     return [
         document["metadata"]["name"],
         spec["priorityLevelConfiguration"]["name"],
         spec["matchingPrecedence"],
         (spec.get("distinguisherMethod") or {}).get("type", NONE),
         created(document, now),
-        dangling[0] if dangling else "?",
+        condition(document, "Dangling").get("status", "?"),
     ]
 
 

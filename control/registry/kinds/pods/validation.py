@@ -11,6 +11,7 @@ from typing import Any
 
 from control.registry import formats
 from control.registry.codec import copy
+from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import RESTART_POLICIES, validate_containers
 from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
@@ -218,16 +219,15 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
             errors.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")
             return
     reverted = copy({"spec": requested})["spec"]
-    for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
-        _copy_field(reverted, stored, name)
+    copy_fields(reverted, stored, "activeDeadlineSeconds", "tolerations", "schedulingGates")
     if stored.get("schedulingGates"):  # a gated pod's node selection may still be narrowed (KEP-3838)
         if stored.get("nodeSelector", {}).items() <= requested.get("nodeSelector", {}).items():
-            _copy_field(reverted, stored, "nodeSelector")
+            copy_fields(reverted, stored, "nodeSelector")
         if not stored.get("affinity", {}).get("nodeAffinity"):
             _revert_node_affinity(reverted, stored)
     for kind in ("containers", "initContainers"):
         for new_container, old_container in zip(reverted.get(kind, ()), stored.get(kind, ()), strict=True):
-            _copy_field(new_container, old_container, "image")
+            copy_fields(new_container, old_container, "image")
     differing = sorted(name for name in {*reverted, *stored} if reverted.get(name) != stored.get(name))
     if differing:
         remedy = "Delete the pod and create it again"
@@ -271,10 +271,3 @@ def _validate_deadline(new: Mapping[str, Any], old: Mapping[str, Any], errors: E
     before, after = old.get("activeDeadlineSeconds"), new.get("activeDeadlineSeconds")
     if before is not None and (after is None or after > before):
         errors.invalid("spec.activeDeadlineSeconds", after, f"must be less than or equal to previous value ({before})")
-
-
-def _copy_field(target: dict[str, Any], source: Mapping[str, Any], name: str) -> None:
-    if name in source:
-        target[name] = source[name]
-    else:
-        target.pop(name, None)
