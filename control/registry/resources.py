@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 from control.registry import codec, formats, managedfields, schemas, structure
 from control.registry.completion import Completion, completion_of, zero_of
 from control.registry.context import STRICT, WARN
+from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList
 from control.registry.metadata import Format
 from control.registry.serialization import Serializer
@@ -60,6 +61,21 @@ def _no_warnings(_document: Document, _old: Document | None) -> list[str]:
 
 def _all_updates_valid(_new: Document, _old: Document, _problems: ErrorList) -> None:
     """Allow every field to change."""
+
+
+def default_spec(document: Document) -> None:
+    """The `default` of a kind whose spec may be omitted, and has no other defaults."""
+    document.setdefault("spec", {})
+
+
+def immutable(*paths: str) -> Callable[[Document, Document, ErrorList], None]:
+    """Return a `validate_update` that refuses changes to the fields at these dotted paths."""
+
+    def validate_update(new: Document, old: Document, errors: ErrorList) -> None:
+        for path in paths:
+            errors.immutable(path, value_at(new, path.split(".")), value_at(old, path.split(".")))
+
+    return validate_update
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
 from steersman._document import Document
@@ -83,11 +83,6 @@ def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) ->
         )
 
 
-def immutable_selector(new: Document, old: Document, errors: ErrorList) -> None:
-    """Refuse a change of the selector."""
-    errors.immutable("spec.selector", new["spec"].get("selector"), old["spec"].get("selector"))
-
-
 def _default_replica_set(document: Document) -> None:
     spec = document.setdefault("spec", {})
     spec.setdefault("replicas", 1)
@@ -139,7 +134,7 @@ REPLICA_SETS = Resource(
     default=_default_replica_set,
     validate=_validate_replica_set,
     warn=of_template("spec", "template"),
-    validate_update=immutable_selector,
+    validate_update=immutable("spec.selector"),
     initial_status=lambda _: {"replicas": 0},
     columns=REPLICA_COLUMNS,
     row=_replica_set_row,
@@ -239,7 +234,7 @@ DEPLOYMENTS = Resource(
     default=_default_deployment,
     validate=_validate_deployment,
     warn=of_template("spec", "template"),
-    validate_update=immutable_selector,
+    validate_update=immutable("spec.selector"),
     columns=(
         NAME,
         Column("Ready", description="Ready pods out of the desired number"),

@@ -17,7 +17,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource, SubresourceUpdate
+from control.registry.resources import Column, Resource, SubresourceUpdate, default_spec
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman._document import Document
 from steersman_common.durations import human_duration
@@ -56,10 +56,6 @@ USAGES: Final = (
 )
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
-
-
-def _prepare(document: Document) -> None:
-    document.setdefault("spec", {})
 
 
 def _keep_spec(new: Document, old: Document) -> None:
@@ -258,7 +254,7 @@ CERTIFICATE_SIGNING_REQUESTS: Final = Resource(
     short_names=("csr",),
     namespaced=False,
     subresources=("status", "approval"),
-    prepare_for_create=_prepare,
+    prepare_for_create=default_spec,
     prepare_for_update=_keep_spec,
     validate=_validate,
     subresource_updates={

@@ -10,7 +10,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.certificates import GROUP, validate_signer
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman._document import Document
 
@@ -77,10 +77,6 @@ def _der() -> Any:
     return Encoding.DER
 
 
-def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec.signerName", new["spec"].get("signerName"), old["spec"].get("signerName"))
-
-
 def _row(document: Document, now: dt.datetime) -> list[Any]:
     return [document["metadata"]["name"], document["spec"].get("signerName", ""), created(document, now)]
 
@@ -94,7 +90,7 @@ TRUST_BUNDLES = Resource(
     name_format=_name_problem,
     default=_default,
     validate=_validate,
-    validate_update=_validate_update,
+    validate_update=immutable("spec.signerName"),
     columns=(NAME, Column("SignerName", description="The signer that the bundle belongs to"), AGE),
     row=_row,
     selectable={"spec.signerName": ""},

@@ -4,13 +4,9 @@ from __future__ import annotations
 
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, default_spec
 from control.registry.tables import created
 from steersman._document import Document
-
-
-def _default(document: Document) -> None:
-    document.setdefault("spec", {})
 
 
 def _validate(document: Document, errors: ErrorList) -> None:
@@ -24,7 +20,7 @@ LEASES = Resource(
     version="v1",
     kind="Lease",
     plural="leases",
-    default=_default,
+    default=default_spec,
     validate=_validate,
     columns=(NAME, Column("Holder", description="Identity of the current holder"), AGE),
     row=lambda document, now: [

@@ -12,7 +12,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.storage import PARAMETERS_LIMIT
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import validate_selector
 from control.registry.tables import UNSET, created
 from steersman import quantity
@@ -56,11 +56,6 @@ def _validate_driver(document: Document, errors: ErrorList) -> None:
         errors.invalid("spec.nodeAllocatableUpdatePeriodSeconds", period, "must be greater than or equal to 10")
 
 
-def _validate_driver_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for name in ("attachRequired", "volumeLifecycleModes"):
-        errors.immutable(f"spec.{name}", new["spec"].get(name), old["spec"].get(name))
-
-
 def _driver_row(document: Document, now: dt.datetime) -> list[Any]:
     spec = document["spec"]
     audiences = [request.get("audience", "") for request in spec.get("tokenRequests", ())]
@@ -84,7 +79,7 @@ CSI_DRIVERS = Resource(
     namespaced=False,
     default=_default_driver,
     validate=_validate_driver,
-    validate_update=_validate_driver_update,
+    validate_update=immutable("spec.attachRequired", "spec.volumeLifecycleModes"),
     columns=(
         NAME,
         Column("AttachRequired", "boolean", "Whether volumes must be attached before they are mounted"),
@@ -158,18 +153,13 @@ def _validate_capacity(document: Document, errors: ErrorList) -> None:
             errors.invalid(field, document[field], "must be greater than or equal to 0")
 
 
-def _validate_capacity_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for name in ("nodeTopology", "storageClassName"):
-        errors.immutable(name, new.get(name), old.get(name))
-
-
 CSI_CAPACITIES = Resource(
     group="storage.k8s.io",
     version="v1",
     kind="CSIStorageCapacity",
     plural="csistoragecapacities",
     validate=_validate_capacity,
-    validate_update=_validate_capacity_update,
+    validate_update=immutable("nodeTopology", "storageClassName"),
     columns=(
         NAME,
         Column("StorageClass", description="The StorageClass that the capacity applies to"),
@@ -208,10 +198,6 @@ def _validate_attachment(document: Document, errors: ErrorList) -> None:
             errors.too_long(keyed("status.attachmentMetadata", key), PARAMETERS_LIMIT)
 
 
-def _validate_attachment_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec", new["spec"], old["spec"])
-
-
 VOLUME_ATTACHMENTS = Resource(
     group="storage.k8s.io",
     version="v1",
@@ -221,7 +207,7 @@ VOLUME_ATTACHMENTS = Resource(
     subresources=("status",),
     default=_default_attachment,
     validate=_validate_attachment,
-    validate_update=_validate_attachment_update,
+    validate_update=immutable("spec"),
     initial_status=lambda _: {"attached": False},
     columns=(
         NAME,

@@ -16,7 +16,7 @@ from control.cel import types
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman._document import Document
 
@@ -160,10 +160,6 @@ def _validate_claim(document: Document, errors: ErrorList) -> None:
     _validate_devices(document["spec"], "spec", errors)
 
 
-def _immutable_spec(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec", new["spec"], old["spec"])
-
-
 def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
     status = document.get("status", {})
     states = [
@@ -182,7 +178,7 @@ RESOURCE_CLAIMS = Resource(
     subresources=("status",),
     default=_default_claim,
     validate=_validate_claim,
-    validate_update=_immutable_spec,
+    validate_update=immutable("spec"),
     columns=(NAME, Column("State", description="State of the claim: pending, allocated or reserved"), AGE),
     row=_claim_row,
     status_metadata=(),
@@ -204,7 +200,7 @@ RESOURCE_CLAIM_TEMPLATES = Resource(
     plural="resourceclaimtemplates",
     default=_default_template,
     validate=_validate_template,
-    validate_update=_immutable_spec,
+    validate_update=immutable("spec"),
     columns=(NAME, AGE),
     row=lambda document, now: [document["metadata"]["name"], created(document, now)],
 )
@@ -247,12 +243,6 @@ def _validate_slice(document: Document, errors: ErrorList) -> None:
             _validate_taint(taint, at(f"{item_path}.taints", position), errors)
 
 
-def _validate_slice_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for name in ("driver", "nodeName"):
-        errors.immutable(f"spec.{name}", new["spec"].get(name), old["spec"].get(name))
-    errors.immutable("spec.pool.name", new["spec"]["pool"]["name"], old["spec"]["pool"]["name"])
-
-
 def _validate_taint(taint: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     errors.format(f"{path}.key", taint.get("key", ""), formats.qualified_name(taint.get("key", "")))
     if value := taint.get("value"):
@@ -268,7 +258,7 @@ RESOURCE_SLICES = Resource(
     namespaced=False,
     default=_default_slice,
     validate=_validate_slice,
-    validate_update=_validate_slice_update,
+    validate_update=immutable("spec.driver", "spec.nodeName", "spec.pool.name"),
     columns=(
         NAME,
         Column("Node", description="The node that has the devices"),

@@ -10,7 +10,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import UNSET, created
 from steersman._document import Document
 
@@ -69,10 +69,6 @@ def _address_problem(address: str, address_type: str) -> str | None:
     return None
 
 
-def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("addressType", new.get("addressType"), old.get("addressType"))
-
-
 def _format_list(values: list[str]) -> str:
     if not values:
         return UNSET
@@ -99,7 +95,7 @@ ENDPOINT_SLICES = Resource(
     plural="endpointslices",
     default=_default,
     validate=_validate,
-    validate_update=_validate_update,
+    validate_update=immutable("addressType"),
     columns=(
         NAME,
         Column("AddressType", description="Type of the addresses"),

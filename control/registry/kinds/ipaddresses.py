@@ -10,7 +10,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.tables import created
 from steersman._document import Document
 from steersman_common.ipfamilies import Network, parse_network
@@ -27,10 +27,6 @@ def _canonical_address(value: str) -> str | None:
     return None if canonical == value else f"must be in canonical form ({canonical})"
 
 
-def _default_spec(document: Document) -> None:
-    document.setdefault("spec", {})
-
-
 def _validate_address(document: Document, errors: ErrorList) -> None:
     parent = document["spec"].get("parentRef")
     if parent is None:
@@ -39,10 +35,6 @@ def _validate_address(document: Document, errors: ErrorList) -> None:
     errors.required_fields("spec.parentRef", parent, PARENT_FIELDS)
     if parent.get("group"):
         errors.format("spec.parentRef.group", parent["group"], formats.dns_subdomain(parent["group"]))
-
-
-def _validate_address_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec.parentRef", new["spec"].get("parentRef"), old["spec"].get("parentRef"))
 
 
 def _address_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -60,9 +52,9 @@ IP_ADDRESSES = Resource(
     short_names=("ip",),
     namespaced=False,
     name_format=_canonical_address,
-    default=_default_spec,
+    default=default_spec,
     validate=_validate_address,
-    validate_update=_validate_address_update,
+    validate_update=immutable("spec.parentRef"),
     columns=(NAME, Column("ParentRef", description="The object that the address is allocated to"), AGE),
     row=_address_row,
 )
@@ -119,7 +111,7 @@ SERVICE_RANGES = Resource(
     plural="servicecidrs",
     namespaced=False,
     subresources=("status",),
-    default=_default_spec,
+    default=default_spec,
     validate=_validate_range,
     validate_update=_validate_range_update,
     initial_status=range_status,

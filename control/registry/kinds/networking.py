@@ -16,7 +16,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.kinds.pods.handlers import validate_port_or_name
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
 from steersman._document import Document
@@ -47,10 +47,6 @@ def ingress_backends(spec: Document) -> Iterator[tuple[str, str, Document]]:
     for rule in spec.get("rules") or ():
         for path in (rule.get("http") or {}).get("paths") or ():
             yield rule.get("host", ""), path.get("path", ""), path.get("backend") or {}
-
-
-def _default_ingress(document: Document) -> None:
-    document.setdefault("spec", {})
 
 
 def _validate_ingress(document: Document, errors: ErrorList) -> None:
@@ -187,7 +183,7 @@ INGRESSES = Resource(
     plural="ingresses",
     short_names=("ing",),
     subresources=("status",),
-    default=_default_ingress,
+    default=default_spec,
     validate=_validate_ingress,
     warn=_ingress_warnings,
     initial_status=lambda _: {"loadBalancer": {}},
@@ -235,10 +231,6 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
         errors.forbidden("spec.parameters.namespace", "`parameters.scope` is set to 'Cluster'")
 
 
-def _validate_class_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec.controller", new["spec"].get("controller"), old["spec"].get("controller"))
-
-
 def _class_row(document: Document, now: dt.datetime) -> list[Any]:
     spec = document["spec"]
     parameters = spec.get("parameters")
@@ -257,7 +249,7 @@ INGRESS_CLASSES = Resource(
     namespaced=False,
     default=_default_class,
     validate=_validate_class,
-    validate_update=_validate_class_update,
+    validate_update=immutable("spec.controller"),
     columns=(
         NAME,
         Column("Controller", description="The controller that handles Ingresses of this class"),

@@ -9,17 +9,13 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.apps import validate_count
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, default_spec
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
 from steersman._document import Document
 
 NOT_SET = "N/A"
 COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
-
-
-def _default(document: Document) -> None:
-    document.setdefault("spec", {})
 
 
 def _validate(document: Document, errors: ErrorList) -> None:
@@ -63,7 +59,7 @@ POD_DISRUPTION_BUDGETS = Resource(
     short_names=("pdb",),
     name_format=formats.path_segment,
     subresources=("status",),
-    default=_default,
+    default=default_spec,
     validate=_validate,
     validate_status=_validate_status,
     initial_status=lambda _: dict.fromkeys(COUNTS, 0),

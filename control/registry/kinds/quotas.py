@@ -14,7 +14,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.resources import STANDARD as STANDARD_RESOURCES
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, default_spec
 from control.registry.tables import created
 from steersman import quantity
 from steersman._document import Document
@@ -84,10 +84,6 @@ def _validate_amounts(amounts: Mapping[str, Any], path: str, errors: ErrorList) 
             errors.invalid(item_path, amount, "must be greater than or equal to 0")
         elif is_count(name) and value != value.to_integral_value():
             errors.invalid(item_path, amount, "must be an integer")
-
-
-def _default_quota(document: Document) -> None:
-    document.setdefault("spec", {})
 
 
 def _validate_quota(document: Document, errors: ErrorList) -> None:
@@ -163,7 +159,7 @@ RESOURCE_QUOTAS = Resource(
     plural="resourcequotas",
     short_names=("quota",),
     subresources=("status",),
-    default=_default_quota,
+    default=default_spec,
     validate=_validate_quota,
     validate_update=_validate_quota_update,
     validate_status=_validate_quota_status,

@@ -12,7 +12,7 @@ from control.registry.kinds.pods.placement import validate_tolerations
 from control.registry.kinds.pods.resources import validate_resources
 from control.registry.kinds.pods.validation import PREEMPTION_POLICIES
 from control.registry.metadata import validate_labels
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman._document import Document
 
@@ -103,10 +103,6 @@ def _validate_runtime(document: Document, errors: ErrorList) -> None:
             errors.duplicate(f"scheduling.tolerations[{index}]", toleration)
 
 
-def _validate_runtime_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("handler", new.get("handler"), old.get("handler"))
-
-
 def _runtime_row(document: Document, now: dt.datetime) -> list[Any]:
     return [document["metadata"]["name"], document.get("handler", ""), created(document, now)]
 
@@ -118,7 +114,7 @@ RUNTIME_CLASSES = Resource(
     plural="runtimeclasses",
     namespaced=False,
     validate=_validate_runtime,
-    validate_update=_validate_runtime_update,
+    validate_update=immutable("handler"),
     columns=(NAME, Column("Handler", description="The runtime handler that runs the containers"), AGE),
     row=_runtime_row,
     create_on_update=True,

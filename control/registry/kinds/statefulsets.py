@@ -15,7 +15,6 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.apps import (
     DEFAULT_HISTORY_LIMIT,
     TEMPLATE_COLUMNS,
-    immutable_selector,
     is_zero,
     template_cells,
     validate_count,
@@ -25,7 +24,7 @@ from control.registry.kinds.claims import default_claim_spec, validate_claim_spe
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.warnings import of_template
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import NONE, created, selector_text
 from steersman import quantity
 from steersman._document import Document
@@ -272,7 +271,7 @@ DAEMON_SETS = Resource(
     prepare_for_update=_update_template_generation,
     validate=_validate_daemon_set,
     warn=of_template("spec", "template", named=False),
-    validate_update=immutable_selector,
+    validate_update=immutable("spec.selector"),
     initial_status=lambda _: {
         "currentNumberScheduled": 0,
         "numberMisscheduled": 0,

@@ -11,7 +11,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman._document import Document
 
@@ -121,11 +121,6 @@ def _validate_attributes(document: Document, errors: ErrorList) -> None:
     _validate_parameters(document.get("parameters", {}), errors)
 
 
-def _validate_attributes_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for name in ("driverName", "parameters"):
-        errors.immutable(name, new.get(name), old.get(name))
-
-
 VOLUME_ATTRIBUTES_CLASSES = Resource(
     group="storage.k8s.io",
     version="v1",
@@ -135,7 +130,7 @@ VOLUME_ATTRIBUTES_CLASSES = Resource(
     namespaced=False,
     prepare_for_create=lambda document: protect(document, ATTRIBUTES_FINALIZER),
     validate=_validate_attributes,
-    validate_update=_validate_attributes_update,
+    validate_update=immutable("driverName", "parameters"),
     columns=(NAME, Column("DriverName", description="The CSI driver that the class applies to"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],

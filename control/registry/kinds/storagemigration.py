@@ -9,7 +9,7 @@ from typing import Any
 
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column, Resource
+from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman._document import Document
 
@@ -21,10 +21,6 @@ def _default(document: Document) -> None:
 def _validate(document: Document, errors: ErrorList) -> None:
     if not document["spec"]["resource"]["resource"]:
         errors.required("spec.resource.resource")
-
-
-def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
-    errors.immutable("spec", new["spec"], old["spec"])
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:
@@ -45,7 +41,7 @@ STORAGE_VERSION_MIGRATIONS = Resource(
     subresources=("status",),
     default=_default,
     validate=_validate,
-    validate_update=_validate_update,
+    validate_update=immutable("spec"),
     columns=(NAME, Column("Resource", description="The resource to migrate"), AGE),
     row=_row,
     unconditional_update=False,

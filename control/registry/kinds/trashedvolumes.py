@@ -15,7 +15,7 @@ from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.values import validate
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
-from control.registry.resources import Column
+from control.registry.resources import Column, immutable
 from control.registry.tables import created
 from steersman._document import Document
 from steersman_common.trash import GROUP, TrashedVolume
@@ -57,11 +57,6 @@ def _validate(document: Document, errors: ErrorList) -> None:
         errors.forbidden("spec.volume", "must be a PersistentVolume with a capacity, and a local or hostPath source")
 
 
-def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for name in ("volume", "volumeUID"):
-        errors.immutable(f"spec.{name}", new.get("spec", {}).get(name), old["spec"][name])
-
-
 def _row(document: Document, now: dt.datetime) -> list[Any]:
     trashed = TrashedVolume.from_dict(document)
     return [trashed.name, trashed.state, trashed.claim, trashed.spec.expiration_time, created(document, now)]
@@ -75,7 +70,7 @@ TRASHED_VOLUMES: Final = CustomKind(
     namespaced=False,
     strategic=False,
     validate=_validate,
-    validate_update=_validate_update,
+    validate_update=immutable("spec.volume", "spec.volumeUID"),
     selectable={"spec.namespace": "", "spec.namespaceUID": ""},
     columns=(
         NAME,
