@@ -41,6 +41,10 @@ def path_segment(value: str) -> str | None:
     return None
 
 
+def no_backsteps(value: str) -> str | None:
+    return "must not contain '..'" if ".." in value.split("/") else None
+
+
 def dns_label(value: str) -> str | None:
     """Validate an RFC 1123 label, such as the name of a container, volume or namespace."""
     if len(value) > LABEL_MAX:

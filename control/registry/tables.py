@@ -6,7 +6,7 @@ Each `Resource` defines its own columns and rows. This module has the shared for
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from steersman.clock import parse_time
@@ -31,6 +31,11 @@ def created(document: Mapping[str, Any], now: dt.datetime) -> str:
 def selector_text(labels: Mapping[str, str]) -> str:
     """Format labels for a Selector column."""
     return ",".join(f"{key}={labels[key]}" for key in sorted(labels)) or NONE
+
+
+def list_text(values: Sequence[str], shown: int = 3, separator: str = ",") -> str:
+    """Format a list for a cell. The items after the first few are only counted."""
+    return separator.join(values[:shown]) + (f" + {len(values) - shown} more..." if len(values) > shown else "")
 
 
 def table(

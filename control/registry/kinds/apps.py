@@ -191,10 +191,7 @@ def _validate_strategy(strategy: Mapping[str, Any], errors: ErrorList) -> None:
                     unavailable,
                     "may not be 0 when `maxSurge` is 0: the rollout could not replace any pod",
                 )
-            if isinstance(unavailable, str) and formats.percentage(unavailable) is None and int(unavailable[:-1]) > 100:
-                errors.invalid(
-                    "spec.strategy.rollingUpdate.maxUnavailable", unavailable, "must not be greater than 100%"
-                )
+            validate_share("spec.strategy.rollingUpdate.maxUnavailable", unavailable, errors)
         case other:
             errors.unsupported("spec.strategy", other, ("Recreate", "RollingUpdate"))
 
@@ -205,6 +202,12 @@ def validate_count(path: str, value: Any, errors: ErrorList) -> None:
         errors.format(path, value, formats.percentage(value))
     else:
         errors.at_least(path, value, 0)
+
+
+def validate_share(path: str, value: Any, errors: ErrorList) -> None:
+    """Refuse a percentage above 100."""
+    if isinstance(value, str) and formats.percentage(value) is None and int(value[:-1]) > 100:
+        errors.invalid(path, value, "must not be greater than 100%")
 
 
 def is_zero(value: Any) -> bool:

@@ -16,7 +16,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
-from control.registry.tables import created
+from control.registry.tables import created, list_text
 from control.registry.versions import version_of
 from steersman import quantity
 from steersman._document import Document
@@ -237,12 +237,11 @@ def _row(document: Document, now: dt.datetime) -> list[Any]:
         _target_text(metric, current[index] if index < len(current) else {})
         for index, metric in enumerate(spec.get("metrics", ()))
     ]
-    more = f" + {len(metrics) - MAX_LISTED_METRICS} more..." if len(metrics) > MAX_LISTED_METRICS else ""
     reference = spec.get("scaleTargetRef", {})
     return [
         document["metadata"]["name"],
         f"{reference.get('kind', '')}/{reference.get('name', '')}",
-        (", ".join(metrics[:MAX_LISTED_METRICS]) + more) or "<none>",
+        list_text(metrics, MAX_LISTED_METRICS, ", ") or "<none>",
         str(spec.get("minReplicas", "<unset>")),
         spec.get("maxReplicas", 0),
         status.get("currentReplicas", 0),

@@ -49,7 +49,7 @@ def _validate_bundle(text: str, errors: ErrorList) -> None:
     if len(text.encode()) > BUNDLE_LIMIT:
         errors.too_long(path, BUNDLE_LIMIT)
         return
-    seen: set[bytes] = set()
+    seen: set[x509.Certificate] = set()
     for block in _BLOCK.finditer(text):
         if block[1] != "CERTIFICATE":
             errors.invalid(path, "<value omitted>", f"PEM blocks must be certificates, found {block[1]}")
@@ -62,19 +62,12 @@ def _validate_bundle(text: str, errors: ErrorList) -> None:
         if not is_ca:
             errors.invalid(path, "<value omitted>", f"entry {len(seen)} is not a CA certificate")
             return
-        encoded = certificate.public_bytes(_der())
-        if encoded in seen:
+        if certificate in seen:
             errors.invalid(path, "<value omitted>", f"entry {len(seen)} is a duplicate of an earlier one")
             return
-        seen.add(encoded)
+        seen.add(certificate)
     if not seen:
         errors.invalid(path, "<value omitted>", "at least one trust anchor must be provided")
-
-
-def _der() -> Any:
-    from cryptography.hazmat.primitives.serialization import Encoding  # noqa: PLC0415
-
-    return Encoding.DER
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:

@@ -11,14 +11,13 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Resource, immutable
-from control.registry.tables import UNSET, created
+from control.registry.tables import UNSET, created, list_text
 from steersman._document import Document
 
 ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000
 ADDRESSES_MAX: Final = 100  # per endpoint
 PORTS_MAX: Final = 20_000
-MAX_LISTED_ITEMS: Final = 3  # ports and endpoints that the table lists; the rest are only counted
 
 
 def _default(document: Document) -> None:
@@ -69,21 +68,14 @@ def _address_problem(address: str, address_type: str) -> str | None:
     return None
 
 
-def _format_list(values: list[str]) -> str:
-    if not values:
-        return UNSET
-    more = f" + {len(values) - MAX_LISTED_ITEMS} more..." if len(values) > MAX_LISTED_ITEMS else ""
-    return ",".join(values[:MAX_LISTED_ITEMS]) + more
-
-
 def _row(document: Document, now: dt.datetime) -> list[Any]:
     ports = [str(port.get("port", "*")) for port in document.get("ports") or ()]
     addresses = [address for endpoint in document.get("endpoints") or () for address in endpoint["addresses"]]
     return [
         document["metadata"]["name"],
         document["addressType"],
-        _format_list(ports),
-        _format_list(addresses),
+        list_text(ports) or UNSET,
+        list_text(addresses) or UNSET,
         created(document, now),
     ]
 

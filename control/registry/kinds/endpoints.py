@@ -6,17 +6,16 @@ Loopback, link-local and unspecified addresses are rejected. Source: Kubernetes'
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any, Final
+from typing import Any
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Resource
-from control.registry.tables import NONE, created
+from control.registry.tables import NONE, created, list_text
 from steersman._document import Document
-
-MAX_LISTED_ENDPOINTS: Final = 3  # endpoints that the table lists; the rest are only counted
+from steersman_common.ipfamilies import host_port
 
 
 def _default(document: Document) -> None:
@@ -63,22 +62,17 @@ def _validate_port(port: Document, name_required: bool, path: str, errors: Error
         errors.format(f"{path}.appProtocol", port["appProtocol"], formats.qualified_name(port["appProtocol"]))
 
 
-def _join_host_port(ip: str, port: Any) -> str:
-    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
-
-
 def _row(document: Document, now: dt.datetime) -> list[Any]:
     endpoints: list[str] = []
     for subset in document.get("subsets", ()):
         addresses = [address.get("ip", "") for address in subset.get("addresses", ())]
         ports = subset.get("ports", ())
-        endpoints += [_join_host_port(ip, port.get("port")) for port in ports for ip in addresses]
+        endpoints += [host_port(ip, port.get("port")) for port in ports for ip in addresses]
         if not ports:
             endpoints += addresses
-    more = f" + {len(endpoints) - MAX_LISTED_ENDPOINTS} more..." if len(endpoints) > MAX_LISTED_ENDPOINTS else ""
     return [
         document["metadata"]["name"],
-        (",".join(endpoints[:MAX_LISTED_ENDPOINTS]) + more) or NONE,
+        list_text(endpoints) or NONE,
         created(document, now),
     ]
 

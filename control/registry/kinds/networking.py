@@ -18,7 +18,7 @@ from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.kinds.pods.handlers import validate_port_or_name
 from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.selectors import parsed, validate_selector
-from control.registry.tables import NONE, created
+from control.registry.tables import NONE, created, list_text
 from steersman._document import Document
 
 CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
@@ -155,13 +155,12 @@ def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorLi
 def _ingress_row(document: Document, now: dt.datetime) -> list[Any]:
     spec, meta = document["spec"], document["metadata"]
     hosts = [rule["host"] for rule in spec.get("rules", ()) if rule.get("host")]
-    more = f" + {len(hosts) - 3} more..." if len(hosts) > 3 else ""
     entries = document.get("status", {}).get("loadBalancer", {}).get("ingress", ())
     annotated = meta.get("annotations", {}).get(CLASS_ANNOTATION)
     return [
         meta["name"],
         spec.get("ingressClassName") or annotated or NONE,
-        (",".join(hosts[:3]) + more) or "*",
+        list_text(hosts) or "*",
         ",".join(sorted({entry.get("ip") or entry.get("hostname", "") for entry in entries})),
         "80, 443" if spec.get("tls") else "80",
         created(document, now),

@@ -7,7 +7,7 @@ from typing import Any
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList
-from control.registry.kinds.apps import validate_count
+from control.registry.kinds.apps import validate_count, validate_share
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.selectors import validate_selector
@@ -26,8 +26,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
     for name in bounds:
         value = spec[name]
         validate_count(f"spec.{name}", value, errors)
-        if isinstance(value, str) and formats.percentage(value) is None and int(value[:-1]) > 100:
-            errors.invalid(f"spec.{name}", value, "must not be greater than 100%")
+        validate_share(f"spec.{name}", value, errors)
     if "selector" in spec:
         validate_selector(spec["selector"], "spec.selector", errors)
     policy = spec.get("unhealthyPodEvictionPolicy")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 from control.registry import formats
@@ -77,12 +78,14 @@ def _default_binding(document: Document) -> None:
             subject["apiGroup"] = GROUP
 
 
-def _validate_role_ref(document: Document, errors: ErrorList, kinds: tuple[str, ...]) -> None:
+def _validate_binding(document: Document, errors: ErrorList, *, namespaced: bool) -> None:
     role = document.get("roleRef", {})
     errors.one_of("roleRef.apiGroup", role.get("apiGroup", ""), (GROUP,))
-    errors.one_of("roleRef.kind", role.get("kind", ""), kinds)
+    errors.one_of("roleRef.kind", role.get("kind", ""), ROLE_KINDS if namespaced else ("ClusterRole",))
     name = role.get("name", "")
     errors.required_format("roleRef.name", name, formats.path_segment)
+    for index, subject in enumerate(document.get("subjects") or ()):
+        _validate_subject(subject, at("subjects", index), errors, namespaced=namespaced)
 
 
 def _validate_subject(subject: Mapping[str, Any], path: str, errors: ErrorList, *, namespaced: bool) -> None:
@@ -101,18 +104,6 @@ def _validate_subject(subject: Mapping[str, Any], path: str, errors: ErrorList, 
             errors.one_of(f"{path}.apiGroup", group, (GROUP,))
         case _:
             errors.unsupported(f"{path}.kind", kind, (SERVICE_ACCOUNT, USER, USERS_GROUP))
-
-
-def _validate_binding(document: Document, errors: ErrorList) -> None:
-    _validate_role_ref(document, errors, ROLE_KINDS)
-    for index, subject in enumerate(document.get("subjects") or ()):
-        _validate_subject(subject, at("subjects", index), errors, namespaced=True)
-
-
-def _validate_cluster_binding(document: Document, errors: ErrorList) -> None:
-    _validate_role_ref(document, errors, ("ClusterRole",))
-    for index, subject in enumerate(document.get("subjects") or ()):
-        _validate_subject(subject, at("subjects", index), errors, namespaced=False)
 
 
 def _validate_binding_update(new: Document, old: Document, errors: ErrorList) -> None:
@@ -186,7 +177,7 @@ ROLE_BINDINGS = Resource(
     plural="rolebindings",
     name_format=formats.path_segment,
     default=_default_binding,
-    validate=_validate_binding,
+    validate=partial(_validate_binding, namespaced=True),
     validate_update=_validate_binding_update,
     columns=_BINDING_COLUMNS,
     row=_binding_row,
@@ -200,7 +191,7 @@ CLUSTER_ROLE_BINDINGS = Resource(
     namespaced=False,
     name_format=formats.path_segment,
     default=_default_binding,
-    validate=_validate_cluster_binding,
+    validate=partial(_validate_binding, namespaced=False),
     validate_update=_validate_binding_update,
     columns=_BINDING_COLUMNS,
     row=_binding_row,

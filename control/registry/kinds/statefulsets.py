@@ -19,6 +19,7 @@ from control.registry.kinds.apps import (
     template_cells,
     validate_count,
     validate_pod_owner,
+    validate_share,
 )
 from control.registry.kinds.claims import default_claim_spec, validate_claim_spec
 from control.registry.kinds.core import AGE, NAME
@@ -232,8 +233,7 @@ def _validate_rolling(rolling: Mapping[str, Any], errors: ErrorList) -> None:
     unavailable, surge = rolling["maxUnavailable"], rolling["maxSurge"]
     for name, value in (("maxUnavailable", unavailable), ("maxSurge", surge)):
         validate_count(f"{path}.{name}", value, errors)
-        if isinstance(value, str) and formats.percentage(value) is None and int(value[:-1]) > 100:
-            errors.invalid(f"{path}.{name}", value, "must not be greater than 100%")
+        validate_share(f"{path}.{name}", value, errors)
     if not is_zero(unavailable) and not is_zero(surge):
         errors.invalid(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero")
     elif is_zero(unavailable) and is_zero(surge):

@@ -74,13 +74,9 @@ def _validate_value_from(variable: Mapping[str, Any], path: str, errors: ErrorLi
 
 
 def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _backstep_problem)):
+    for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", formats.no_backsteps)):
         value = reference.get(name, "")
         errors.required_format(f"{path}.{name}", value, check)
-
-
-def _backstep_problem(value: str) -> str | None:
-    return "must not contain '..'" if ".." in value.split("/") else None
 
 
 def validate_env_from(sources: Any, path: str, errors: ErrorList) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 from control.registry.context import Context
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
-from steersman.errors import ApiError, Cause, conflict, invalid
+from steersman.errors import ApiError, conflict
 from steersman_common.podresources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
@@ -127,22 +127,12 @@ def bind(pod: Mapping[str, Any], binding: Mapping[str, Any], context: Context) -
     """
     metadata, spec = pod["metadata"], pod["spec"]
     name, target = metadata["name"], binding.get("target") or {}
+    errors = ErrorList()
     if not isinstance(target, dict) or not target.get("name"):
-        raise invalid(
-            "Binding", name, [Cause("FieldValueRequired", "Required value: must be the name of a node", "target.name")]
-        )
-    if target.get("kind", "Node") not in ("", "Node"):
-        raise invalid(
-            "Binding",
-            name,
-            [
-                Cause(
-                    "FieldValueNotSupported",
-                    f'Unsupported value: "{target["kind"]}": supported values: "Node"',
-                    "target.kind",
-                )
-            ],
-        )
+        errors.required("target.name", "must be the name of a node")
+    elif target.get("kind", "Node") not in ("", "Node"):
+        errors.unsupported("target.kind", target["kind"], ("Node",))
+    errors.refuse("Binding", name, "")
     if error := _not_bindable(metadata, spec, target["name"]):
         raise error
     annotations = (binding.get("metadata") or {}).get("annotations")

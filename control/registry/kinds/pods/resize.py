@@ -12,7 +12,7 @@ from typing import Any
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.containers import PodContext
-from control.registry.kinds.pods.lifecycle import FINISHED
+from control.registry.kinds.pods.lifecycle import FINISHED, carry
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 from steersman._document import Document
@@ -25,9 +25,7 @@ LISTS = ("containers", "initContainers")
 def _prepare(document: Document, old: Document, _now: str) -> Document:
     """Return the stored pod with the request's whole spec, so that validation rejects forbidden changes."""
     requested = copy({"spec": document.get("spec", {})})["spec"]
-    for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
-        if name in old["spec"]:
-            requested.setdefault(name, old["spec"][name])
+    carry({"spec": requested}, old)
     if requested != old["spec"]:
         old["spec"] = requested
         old["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1

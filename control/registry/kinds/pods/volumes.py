@@ -98,7 +98,7 @@ def _empty_dir(source: Source, path: str, errors: ErrorList) -> None:
 
 
 def _host_path(source: Source, path: str, errors: ErrorList) -> None:
-    _validate_no_backsteps(source.get("path", ""), f"{path}.path", errors)
+    errors.format(f"{path}.path", source.get("path", ""), formats.no_backsteps(source.get("path", "")))
     errors.one_of(f"{path}.type", source.get("type", ""), HOST_PATH_TYPES)
 
 
@@ -303,16 +303,11 @@ def _validate_certificate(source: Source, path: str, errors: ErrorList) -> None:
 # --- paths and modes --------------------------------------------------------------------------------------------------
 
 
-def _validate_no_backsteps(value: str, path: str, errors: ErrorList) -> None:
-    if ".." in value.split("/"):
-        errors.invalid(path, value, "must not contain '..'")
-
-
 def validate_relative_path(value: str, path: str, errors: ErrorList) -> None:
     """Check a path that must stay inside a volume."""
     if value.startswith("/"):
         errors.invalid(path, value, "must be a relative path")
-    _validate_no_backsteps(value, path, errors)
+    errors.format(path, value, formats.no_backsteps(value))
 
 
 def validate_file_path(value: str, path: str, errors: ErrorList) -> None:
