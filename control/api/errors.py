@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from control.store.encryption import DecryptionError
 from control.store.interface import (
@@ -55,6 +57,15 @@ def from_store(error: StoreError) -> ApiError:
         case TooSlowError():
             return expired(f"the watch was too slow: {error}: list again")
     return ApiError("InternalError", f"the store failed: {error}")
+
+
+@contextmanager
+def as_api_errors() -> Iterator[None]:
+    """Raise the block's StoreError as an ApiError. This costs a microsecond, so gets and lists catch it themselves."""
+    try:
+        yield
+    except StoreError as error:
+        raise from_store(error) from None
 
 
 def oldest_revision_time(error: CompactedError) -> str:

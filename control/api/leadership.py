@@ -7,6 +7,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Protocol
 
+from control.api.errors import no_leader
 from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.leadership")
@@ -43,6 +44,11 @@ class Leadership:
         self.leader, self.term, self.is_self = view.leader, view.term, view.is_self
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
+
+    def require_self(self) -> None:
+        """Raise ApiError unless this member leads."""
+        if not self.is_self:
+            raise no_leader(self.leader)
 
     async def while_leading(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run `work` during each term that this member leads, cancelling it when the term ends. Runs until cancelled."""

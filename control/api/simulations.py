@@ -25,12 +25,12 @@ import steersman_servers
 from control import admission
 from control.api.authorization import Access
 from control.api.context import ApiContext, ClusterNetwork
-from control.api.errors import from_store
+from control.api.errors import as_api_errors
 from control.api.simulationslots import AT_ONCE, RESERVED, SimulationSlots
 from control.ca.identity import ACCOUNT_PREFIX, Caller
 from control.insight.undo.entry import Inverse
 from control.store import snapshot
-from control.store.interface import KeyValue, StoreError
+from control.store.interface import KeyValue
 from steersman.errors import ApiError
 from steersman.frames import read_frame, write_frame
 from steersman.v1 import simulation_pb2 as pb
@@ -158,7 +158,7 @@ class Simulations:
         """Return the newest revision and all keys at that revision."""
         store = self._context.store
         kvs: list[KeyValue] = []
-        try:
+        with as_api_errors():
             revision = await self._context.barrier.wait()
             more = True
             while more:
@@ -166,8 +166,6 @@ class Simulations:
                 kvs += page.kvs
                 more = page.more
                 await asyncio.sleep(0)
-        except StoreError as error:
-            raise from_store(error) from None
         return revision, kvs
 
     async def _call_with_timeout(self, process: _Process, ask: Callable[..., bytes], *arguments: Any) -> bytes:

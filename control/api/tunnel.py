@@ -20,6 +20,7 @@ from control.transport.duplex import Duplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_common.cancellation import cancel_all
 
 END_OF_HEAD: Final = b"\r\n\r\n"
 HEAD_MAX: Final = 64 << 10  # bytes
@@ -47,8 +48,7 @@ class Pump:
         try:
             yield client_end
         finally:
-            pumping.cancel()
-            await asyncio.gather(pumping, return_exceptions=True)
+            await cancel_all(pumping)
             client_end.close()
             pump_end.close()
             with suppress(ApiError):
@@ -83,8 +83,7 @@ class Pump:
             # collected, both the socket and libuv close the descriptor. By the second close, it may belong to another
             # connection.
             writer.close()
-            sender.cancel()
-            await asyncio.gather(sender, return_exceptions=True)
+            await cancel_all(sender)
             with suppress(ConnectionError):
                 await writer.wait_closed()
 

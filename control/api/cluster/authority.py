@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
-from control.api.errors import from_store
+from control.api.errors import as_api_errors
 from control.ca.certificates import CertificateAuthority, ca_hash, load_certificate, pem_blocks
 from control.ca.identity import Caller
 from control.ca.node_keys import NodeKeys
-from control.store.interface import StoreError
 from steersman.clock import rfc3339
 from steersman.v1 import cluster_pb2 as pb
 
@@ -24,10 +23,8 @@ class AuthorityHandlers:
     async def status(self, _request: pb.CaStatusRequest, caller: Caller) -> pb.CaStatusResponse:
         """Return the CAs that this member trusts, and the nodes whose last certificate came with different CAs."""
         require(self._context.authorizer, caller, Access("get", "cluster", "members"))
-        try:
+        with as_api_errors():
             await self._context.barrier.wait()
-        except StoreError as error:
-            raise from_store(error) from None
         return pb.CaStatusResponse(
             authorities=[
                 pb.Authority(

@@ -18,9 +18,9 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
-from control.api.errors import from_store
+from control.api.errors import as_api_errors
 from control.ca.identity import Caller
-from control.store.interface import Store, StoreError
+from control.store.interface import Store
 from steersman.answers import Answer
 from steersman.clock import parse_time
 from steersman.errors import ApiError
@@ -66,10 +66,8 @@ async def problems(context: ApiContext, caller: Caller, revision: int, now: dt.d
 
     The list is empty unless the caller may read the schedule. Raises ApiError.
     """
-    try:
+    with as_api_errors():
         record = await context.store.get(KEY, revision)
-    except StoreError as error:
-        raise from_store(error) from None
     if record is None or context.authorizer.refusal(caller, READ) is not None:
         return []
     problem = schedule_problem(Status.FromString(record.value), now)
@@ -136,8 +134,6 @@ class BackupScheduleHandlers:
 
     async def _serve(self, caller: Caller, access: Access, work: Callable[[], Awaitable[Status]]) -> Status:
         require(self._context.authorizer, caller, access)
-        try:
+        with as_api_errors():
             await self._context.barrier.wait()
             return await work()
-        except StoreError as error:
-            raise from_store(error) from None

@@ -27,7 +27,7 @@ import msgspec
 
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
-from control.api.errors import from_store, no_leader
+from control.api.errors import as_api_errors
 from control.ca.certificates import CertificateError
 from control.ca.identity import MEMBER_PREFIX, Caller
 from control.raft.interface import RaftError, RaftStatus
@@ -208,7 +208,7 @@ class EncryptionHandlers:
         Raises ApiError unless all members have the same first key.
         """
         require(self._context.authorizer, caller, Access("update", "cluster", "encryption"))
-        self._require_leader()
+        self._context.leadership.require_self()
         status = await self._status()
         active_keys = {tuple(member.keys[:1]) for member in status.members}
         if len(active_keys) != 1 or active_keys == {()}:
@@ -219,11 +219,9 @@ class EncryptionHandlers:
                 f"the members have different active encryption keys ({summary}): copy encryption-keys.json to every "
                 "member's --pki-dir and wait a few seconds"
             )
-        try:
+        with as_api_errors():
             value = msgspec.json.encode({"key": next(iter(active_keys))[0]})
             await self._context.store.commit([Txn((Put(ROTATION_KEY, value),), Cause(0, f"user:{caller.user}"))])
-        except StoreError as error:
-            raise from_store(error) from None
         return await self._status()
 
     async def report(self, request: pb.ReportEncryptionRequest, caller: Caller) -> pb.ReportEncryptionResponse:
@@ -232,13 +230,11 @@ class EncryptionHandlers:
         if not caller.is_member or caller.user != MEMBER_PREFIX + member.name:
             access = Access("update", "cluster", "encryption", name=member.name)
             raise ApiError("Forbidden", f'User "{caller.user}" {access}: only members can report their state')
-        self._require_leader()
+        self._context.leadership.require_self()
         report = Report(tuple(member.keys), member.seals_with, tuple(member.on_disk), member.rewritten, member.problem)
         put = Put(REPORTS_PREFIX + member.name, msgspec.json.encode(report))
-        try:
+        with as_api_errors():
             await self._context.store.commit([Txn((put,), Cause(0, caller.user))])
-        except StoreError as error:
-            raise from_store(error) from None
         return pb.ReportEncryptionResponse()
 
     async def _status(self) -> pb.EncryptionStatusResponse:
@@ -253,11 +249,6 @@ class EncryptionHandlers:
             done=all_reported and all(report.rewritten >= requested for report in reports.values()),
             droppable=droppable(list(reports.values())) if all_reported else [],
         )
-
-    def _require_leader(self) -> None:
-        leadership = self._context.leadership
-        if not leadership.is_self:
-            raise no_leader(leadership.leader)
 
 
 def message_of(name: str, report: Report) -> pb.MemberEncryption:

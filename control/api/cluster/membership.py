@@ -22,11 +22,10 @@ from typing import TYPE_CHECKING, Protocol
 from control.api.authorization import Access, require
 from control.api.cluster.members import Members
 from control.api.context import ApiContext
-from control.api.errors import from_store, no_leader
+from control.api.errors import as_api_errors, no_leader
 from control.ca.identity import Caller
 from control.config.member import ConfigError, check_address, check_name
 from control.raft.interface import MembershipBusyError, MembershipError, MemberStatus, NotLeaderError, RaftStatus
-from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request, not_found, unavailable
 from steersman.v1 import cluster_pb2 as pb
 
@@ -42,7 +41,7 @@ ROLES = {
 
 
 class Raft(Protocol):
-    """The part of Raft that membership changes use."""
+    """The part of Raft that changes of members and of the leader use."""
 
     def status(self) -> RaftStatus: ...
     async def transfer_leadership(self, to: str) -> None: ...
@@ -128,10 +127,8 @@ class MembershipHandlers:
             self._require(caller, "create")
             response.probed.update(await self._members.probe(request.probe))
         if self._etcd is not None:
-            try:
+            with as_api_errors():
                 add_etcd_members(response, await self._etcd.servers())
-            except StoreError as error:
-                raise from_store(error) from None
         return response
 
     async def add_member(self, request: pb.AddMemberRequest, caller: Caller) -> pb.MembersResponse:
@@ -171,10 +168,8 @@ class MembershipHandlers:
         if request.name == status.name:
             await self._hand_over(status)
         await _await_change(self._raft.remove_member(request.name))
-        try:
+        with as_api_errors():
             await self._members.forget(request.name, f"user:{caller.user}")
-        except StoreError as error:
-            raise from_store(error) from None
         return self._response()
 
     async def _hand_over(self, status: RaftStatus) -> None:
@@ -196,15 +191,11 @@ class MembershipHandlers:
         disk. Raises ApiError.
         """
         leadership = self._context.leadership
-        if not leadership.is_self:
-            raise no_leader(leadership.leader)
-        try:
+        leadership.require_self()
+        with as_api_errors():
             await self._context.barrier.wait()
-        except StoreError as error:
-            raise from_store(error) from None
         status = self._raft.status()
-        if not leadership.is_self:
-            raise no_leader(leadership.leader)
+        leadership.require_self()
         if not status.membership_committed:
             raise unavailable("a membership change is in progress: try again in a moment")
         return status

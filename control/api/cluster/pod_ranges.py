@@ -15,13 +15,13 @@ import msgspec
 
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
-from control.api.errors import from_store
+from control.api.errors import as_api_errors
 from control.ca.identity import Caller
 from control.controllers.network.addresspool import AddressPool
 from control.ranges import dualstack, podranges
 from control.registry import decode_stored
 from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges
-from control.store.interface import Cause, Conflicted, Put, StoreError, Txn
+from control.store.interface import Cause, Conflicted, Put, Txn
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
@@ -138,17 +138,13 @@ class PodRangeHandlers:
     async def _read(self, caller: Caller, verb: str) -> podranges.AddedRanges:
         """Authorize the call, and return the added ranges after a read barrier. Raises ApiError."""
         require(self._context.authorizer, caller, Access(verb, "cluster", RESOURCE))
-        try:
+        with as_api_errors():
             await self._context.barrier.wait()
             return await podranges.added(self._context.store)
-        except StoreError as error:
-            raise from_store(error) from None
 
     async def _write(self, put: Put, caller: Caller) -> None:
-        try:
+        with as_api_errors():
             (result,) = await self._context.store.commit([Txn((put,), Cause(0, f"user:{caller.user}"))])
-        except StoreError as error:
-            raise from_store(error) from None
         if isinstance(result, Conflicted):
             raise ApiError("Conflict", "the pod ranges were changed at the same time: try again")
 

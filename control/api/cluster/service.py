@@ -6,27 +6,18 @@ log, and a member may only announce itself.
 
 from __future__ import annotations
 
-from typing import Protocol
-
 from control.api.authorization import Access, require
 from control.api.cluster.members import MemberAddresses, Members
-from control.api.cluster.membership import member_message
+from control.api.cluster.membership import Raft, member_message
 from control.api.context import ApiContext
-from control.api.errors import from_store, no_leader
+from control.api.errors import as_api_errors, from_store, no_leader
 from control.ca.certificates import CertificateAuthority
 from control.ca.identity import MEMBER_PREFIX, Caller
 from control.ca.tokens import JoinTokens, TokenError, TokenInfo
-from control.raft.interface import MembershipError, NotLeaderError, RaftStatus
+from control.raft.interface import MembershipError, NotLeaderError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request, not_found, unavailable
 from steersman.v1 import cluster_pb2
-
-
-class Raft(Protocol):
-    """The part of Raft that the cluster service uses."""
-
-    def status(self) -> RaftStatus: ...
-    async def transfer_leadership(self, to: str) -> None: ...
 
 
 class ClusterHandlers:
@@ -78,7 +69,7 @@ class ClusterHandlers:
         self._require(caller, "create", "jointokens")
         if request.control:  # its holder gets the CA's key
             self._require(caller, "export", "keys")
-        self._require_leader()
+        self._context.leadership.require_self()
         try:
             token = await self._tokens.create(
                 ttl_s=request.ttl_seconds,
@@ -98,7 +89,7 @@ class ClusterHandlers:
     ) -> cluster_pb2.ListJoinTokensResponse:
         """Return the tokens that have not expired, without their secrets."""
         self._require(caller, "list", "jointokens")
-        self._require_leader()
+        self._context.leadership.require_self()
         return cluster_pb2.ListJoinTokensResponse(
             tokens=[self._token_message(token) for token in await self._tokens.list()]
         )
@@ -108,13 +99,11 @@ class ClusterHandlers:
     ) -> cluster_pb2.RevokeJoinTokenResponse:
         """Revoke a token."""
         self._require(caller, "delete", "jointokens")
-        self._require_leader()
+        self._context.leadership.require_self()
         token_id = request.id.partition(".")[0]
-        try:
+        with as_api_errors():
             if not await self._tokens.revoke(token_id, f"user:{caller.user}"):
                 raise not_found("jointokens", token_id)
-        except StoreError as error:
-            raise from_store(error) from None
         return cluster_pb2.RevokeJoinTokenResponse()
 
     async def transfer_leader(
@@ -122,7 +111,7 @@ class ClusterHandlers:
     ) -> cluster_pb2.ClusterStatus:
         """Transfer leadership to another member, and wait until that member leads."""
         self._require(caller, "update", "members")
-        self._require_leader()
+        self._context.leadership.require_self()
         names = [member.name for member in self._raft.status().members]
         if request.member not in names:
             raise bad_request(f"{request.member!r} is not a member: choose one of {', '.join(sorted(names))}")
@@ -145,16 +134,14 @@ class ClusterHandlers:
         if not caller.is_member or caller.user != MEMBER_PREFIX + request.name:
             access = Access("update", "cluster", "members", name=request.name)
             raise ApiError("Forbidden", f'User "{caller.user}" {access}: only members can announce their addresses')
-        self._require_leader()
+        self._context.leadership.require_self()
         if all(member.name != request.name for member in self._raft.status().members):
             raise ApiError(
                 "Forbidden", f"{request.name} is not a member of this cluster, or was removed: stop it, or add it again"
             )
-        try:
+        with as_api_errors():
             addresses = MemberAddresses(request.grpc_address, request.rest_address)
             await self._members.write(request.name, addresses, caller.user)
-        except StoreError as error:
-            raise from_store(error) from None
         return cluster_pb2.AnnounceResponse()
 
     def _token_message(self, token: TokenInfo) -> cluster_pb2.JoinToken:
@@ -169,8 +156,3 @@ class ClusterHandlers:
 
     def _require(self, caller: Caller, verb: str, resource: str) -> None:
         require(self._context.authorizer, caller, Access(verb, "cluster", resource))
-
-    def _require_leader(self) -> None:
-        leadership = self._context.leadership
-        if not leadership.is_self:
-            raise no_leader(leadership.leader)

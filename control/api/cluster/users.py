@@ -8,11 +8,10 @@ from collections.abc import Callable, Sequence
 from control.api.authentication.impersonation import Impersonation, required_access
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
-from control.api.errors import from_store, no_leader
+from control.api.errors import as_api_errors
 from control.ca.certificates import USER_LIFE, CertificateAuthority, CertificateError
 from control.ca.identity import ANONYMOUS, MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES, Caller, holder_of
 from control.ca.users import UserRecord, UserRecords
-from control.store.interface import StoreError
 from steersman.clock import rfc3339
 from steersman.errors import bad_request
 from steersman.v1 import cluster_pb2 as pb
@@ -100,18 +99,13 @@ class UserHandlers:
     async def _begin(self, caller: Caller, verb: str, name: str = "") -> None:
         """Authorize a call, and wait until this member has every record. Raises ApiError."""
         require(self._context.authorizer, caller, Access(verb, "cluster", "users", name=name))
-        if not self._context.leadership.is_self:
-            raise no_leader(self._context.leadership.leader)
-        try:
+        self._context.leadership.require_self()
+        with as_api_errors():
             await self._context.barrier.wait()
-        except StoreError as error:
-            raise from_store(error) from None
 
     async def _change(self, name: str, changed: Callable[[UserRecord], UserRecord], caller: Caller) -> None:
-        try:
+        with as_api_errors():
             await self._records.change(name, changed, f"user:{caller.user}")
-        except StoreError as error:
-            raise from_store(error) from None
 
 
 def _check_name(name: str) -> None:

@@ -29,6 +29,7 @@ from control.api import forwarding_pb2_grpc as rpc
 from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.cancellation import cancel_all
 
 # A request larger than this goes alone, as a unary call: small ones must not wait behind it.
 CALL_BYTES: Final = 256 << 10
@@ -136,8 +137,7 @@ class ForwardingClient:
 
     async def close(self) -> None:
         """Close the stream, and fail the waiting calls."""
-        self._task.cancel()
-        await asyncio.gather(self._task, return_exceptions=True)
+        await cancel_all(self._task)
 
     # --- the stream ---
 
@@ -224,9 +224,7 @@ async def _first_problem(*directions: Awaitable[None]) -> str:
                 return f"lost the connection to the leader: {_error_of(error)}"
         return "the leader closed the connection"
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*tasks)
 
 
 def _error_of(error: BaseException) -> str:

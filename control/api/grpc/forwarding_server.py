@@ -24,6 +24,7 @@ from control.transport.rpc import CallerResolver, StreamWriter, refuse
 from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger("control.api")
 
@@ -100,8 +101,7 @@ class _Stream:
             if self._running:
                 await asyncio.wait(self._running)
             if not writing.done():  # else the peer is gone
-                writing.cancel()
-                await asyncio.gather(writing, return_exceptions=True)
+                await cancel_all(writing)
                 await writer.drained()
                 while self._answers:
                     await writer.write(self._next_batch())

@@ -20,6 +20,7 @@ from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError, AsyncClient
 from steersman._document import Document
 from steersman.clock import Clock, Entropy, rfc3339
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger("control.policies")
 
@@ -88,9 +89,7 @@ class PolicyControllers:
                 except TimeoutError:
                     continue
         finally:
-            for task in running.values():
-                task.cancel()
-            await asyncio.gather(*running.values(), return_exceptions=True)
+            await cancel_all(*running.values())
 
     async def _run_function(self, policy: LoadedPythonPolicy, function: Function) -> None:
         """Reconcile the objects of one function, until its policy is disabled."""

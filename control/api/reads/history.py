@@ -6,7 +6,7 @@ Any member can serve them, after a read barrier. They are refused if the store i
 from __future__ import annotations
 
 from control.api.context import ApiContext
-from control.api.errors import expired_before, from_store
+from control.api.errors import as_api_errors, expired_before, from_store
 from control.api.messages import object_of
 from control.api.reads.incarnation import first_visible_revision
 from control.ca.identity import Caller
@@ -85,10 +85,8 @@ class HistoryReader:
         context.require(caller, "get", resource, request.namespace, request.name)
         retained = self.retained()
         key = resource.key(request.namespace, request.name)
-        try:
+        with as_api_errors():
             await context.barrier.wait()
-        except StoreError as error:
-            raise from_store(error) from None
         for write in retained.of(key, request.limit + 1 if request.limit else 0):
             if is_encrypted(write.kv.value):
                 raise ApiError(

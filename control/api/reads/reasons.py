@@ -18,7 +18,7 @@ from control.api import audit
 from control.api.authorization import Access, denied
 from control.api.cluster import backup_schedule
 from control.api.context import ApiContext
-from control.api.errors import from_store
+from control.api.errors import as_api_errors
 from control.api.reads.agents import AgentLink, OpenStream
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
@@ -33,7 +33,6 @@ from control.insight.why.source import LoopSource, StateSource
 from control.insight.why.view import ReadLog, View
 from control.registry import Resource
 from control.registry.kinds.metrics import CLAIM_METRICS
-from control.store.interface import StoreError
 from steersman.answers import Answer, LogReference
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
@@ -256,11 +255,9 @@ class ReasonReader:
 
     async def run_rule(self, rule: Callable[..., R], *arguments: Any) -> R:
         """Run a rule in a thread, and return its result. Raises ApiError."""
-        try:
+        with as_api_errors():
             in_context = partial(contextvars.copy_context().run, rule, *arguments)
             return await asyncio.get_running_loop().run_in_executor(self._threads, in_context)
-        except StoreError as error:
-            raise from_store(error) from None
 
 
 def _last_change_revision(view: View, resource: Resource, namespace: str, name: str) -> int:

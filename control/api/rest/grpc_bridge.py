@@ -18,6 +18,7 @@ from typing import Final
 from control.api.authentication import peer_certificate
 from control.transport import bridged
 from steersman.clock import Entropy
+from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger("control.api")
 
@@ -42,9 +43,7 @@ class GrpcBridge:
 
     async def close(self) -> None:
         """End all connections."""
-        for task in self._serving:
-            task.cancel()
-        await asyncio.gather(*self._serving, return_exceptions=True)
+        await cancel_all(*self._serving)
 
     def _begin(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.create_task(self._serve(reader, writer))

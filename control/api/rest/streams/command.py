@@ -27,6 +27,7 @@ from control.transport.duplex import BROKEN, Duplex, refusal
 from steersman._document import Document
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1.streams_pb2 import AttachStart, ExecStart, StreamFrame
+from steersman_common.cancellation import cancel_all
 
 SPDY_PROTOCOLS: Final = ("v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 CREATE_S: Final = 30.0  # how long a SPDY client may take to open all its streams
@@ -234,9 +235,7 @@ class SpdyClient:
                 await self._frames.put(frame)
 
     async def close(self) -> None:
-        for pump in self._pumps:
-            pump.cancel()
-        await asyncio.gather(*self._pumps, return_exceptions=True)
+        await cancel_all(*self._pumps)
 
 
 def negotiated(request: web.Request, served: tuple[str, ...]) -> str:
@@ -295,9 +294,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
         try:
             await relay(client, duplex)
         finally:
-            for task in background:
-                task.cancel()
-            await asyncio.gather(*background, return_exceptions=True)
+            await cancel_all(*background)
         return websocket
     if not requests_upgrade(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")

@@ -23,6 +23,7 @@ from aiohttp import WSMsgType, web
 from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from control.api.rest.streams.channels import BINARY_MESSAGE, Channels, message_header
 from steersman.errors import ApiError, bad_request
+from steersman_common.cancellation import cancel_all
 
 READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the transport is paused
 MAX_RETRANSMISSIONS: Final = 8  # the kernel doubles the delay each time, so this takes almost a minute
@@ -192,8 +193,7 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        monitor.cancel()
-        await asyncio.gather(monitor, return_exceptions=True)
+        await cancel_all(monitor)
 
 
 async def _abort_when_dead(transport: Any, sock: socket.socket) -> None:

@@ -33,6 +33,7 @@ from control.api.rest.streams.session import ByteStream, SpdySession, SpdyStream
 from control.transport.duplex import BROKEN, Duplex
 from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import StreamFrame
+from steersman_common.cancellation import cancel_all
 
 SPDY_PROTOCOL: Final = "portforward.k8s.io"
 TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
@@ -95,9 +96,7 @@ async def _serve_spdy(transport: ByteStream, dial: Dial) -> None:
             task.add_done_callback(connections.discard)
         await asyncio.wait({reader, *connections}, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in connections:
-            task.cancel()
-        await asyncio.gather(*connections, return_exceptions=True)
+        await cancel_all(*connections)
         await session.close(reader)
 
 
@@ -150,9 +149,7 @@ async def _relay(duplex: Duplex, relay_input: Awaitable[None], write: Callable[[
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return str(tasks[1].result()) if tasks[1].done() else ""
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*tasks)
         await duplex.close()
 
 

@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from control.api.rest.streams.spdy import Data, GoAway, Opened, Reset, Spdy, SpdyError, Window
+from steersman_common.cancellation import cancel_all
 
 BUFFERED = 256 << 10  # bytes that all streams of a connection may hold unread
 MAX_UNSENT_REPLIES = 4096  # above this, stop reading from a client until it has read the replies
@@ -143,8 +144,7 @@ class SpdySession:
         for stream in list(self._streams.values()):
             self.drop(stream.number)  # discard further data
         await asyncio.wait({reader}, timeout=LINGER_S)
-        reader.cancel()
-        await asyncio.gather(reader, return_exceptions=True)
+        await cancel_all(reader)
         await self._transport.close()
 
     # --- called by streams ---

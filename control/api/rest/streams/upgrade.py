@@ -11,6 +11,7 @@ from aiohttp import web
 
 from control.api.rest.streams.connections import UpgradedConnection
 from control.api.rest.streams.session import ByteStream
+from steersman_common.cancellation import cancel_all
 
 SWITCHING: Final = 101
 _CONNECTION: Final = frozenset(("connection", "keep-alive", "transfer-encoding", "content-length"))
@@ -37,9 +38,7 @@ async def join(request: web.Request, upstream: aiohttp.ClientResponse) -> web.St
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*tasks)
         await client.close()
     return response
 
