@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
@@ -25,7 +26,7 @@ from control.api.cluster.snapshots import SnapshotHandlers
 from control.api.cluster.users import UserHandlers
 from control.api.flowcontrol import FlowControl
 from control.api.grpc.forwarding import LeaderClient
-from control.api.grpc.seats import seated
+from control.api.grpc.seats import Handler, seated
 from control.api.handlers import Handlers
 from control.api.scheduling import SchedulingHandlers
 from control.ca.identity import Caller
@@ -41,13 +42,24 @@ class _Servicer:
 
     calls: CallLog | None = None  # None if auditing is off
 
-    def __init__(self, callers: CallerResolver, clock: Clock) -> None:
+    def __init__(self, service: str, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
+        self._service = service
+        self._link = link
         self._callers = callers
         self._clock = clock
 
-    async def _unary(
-        self, verb: str, context: Any, handler: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
+    def _serve(self, route: Callable[[str, Handler, Message, Any], Awaitable[Any]], **handlers: Handler) -> None:
+        """Define unary methods by their gRPC names. `route` is `_unary` to answer here, or `_by_leader`."""
+        for method, handler in handlers.items():
+            setattr(self, method, partial(route, method, handler))
+
+    async def _by_leader(self, method: str, handler: Handler, request: Message, context: Any) -> Any:
+        async def by_leader(message: Message, caller: Caller) -> Any:
+            return await self._link.call(self._service, method, message, caller, handler, context.time_remaining())
+
+        return await self._unary(method, by_leader, request, context)
+
+    async def _unary(self, verb: str, handler: Handler, request: Message, context: Any) -> Any:
         async def answer() -> Any:
             caller = await self._callers.admitted(context)
             if self.calls is None:
@@ -93,43 +105,35 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
     flows: FlowControl | None = None
 
     def __init__(self, handlers: Handlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
-        super().__init__(callers, clock)
+        super().__init__("Objects", link, callers, clock)
         self._handlers = handlers
-        self._link = link
+        self._serve(
+            self._unary,
+            Get=handlers.get,
+            List=handlers.list,
+            Kinds=handlers.kinds,
+            Schema=handlers.schema,
+            History=handlers.history,
+            Moment=handlers.moment,
+            Why=handlers.why,
+            Changes=handlers.changes,
+            Trace=handlers.trace,
+        )
+        self._serve(
+            self._by_leader,
+            Create=handlers.create,
+            Update=handlers.update,
+            Apply=handlers.apply,
+            Patch=handlers.patch,
+            Delete=handlers.delete,
+            DeleteCollection=handlers.delete_collection,
+            Batch=handlers.batch,
+        )
 
-    async def _unary(
-        self, verb: str, context: Any, handler: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
+    async def _unary(self, verb: str, handler: Handler, request: Message, context: Any) -> Any:
         if self.flows is not None:
             handler = seated(verb, handler, self.flows, self._handlers.context.registry)
-        return await super()._unary(verb, context, handler, request)
-
-    async def Get(self, request: Any, context: Any) -> Any:  # noqa: N802 - gRPC's names
-        return await self._unary("Get", context, self._handlers.get, request)
-
-    async def List(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("List", context, self._handlers.list, request)
-
-    async def Kinds(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Kinds", context, self._handlers.kinds, request)
-
-    async def Schema(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Schema", context, self._handlers.schema, request)
-
-    async def History(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("History", context, self._handlers.history, request)
-
-    async def Moment(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Moment", context, self._handlers.moment, request)
-
-    async def Why(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Why", context, self._handlers.why, request)
-
-    async def Changes(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Changes", context, self._handlers.changes, request)
-
-    async def Trace(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("Trace", context, self._handlers.trace, request)
+        return await super()._unary(verb, handler, request, context)
 
     async def Watch(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802
         # gRPC recognizes streams by the function's kind: this must itself be an asynchronous generator.
@@ -138,27 +142,6 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
         ) as answers:
             async for answer in answers:
                 yield answer
-
-    async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Create", context, self._handlers.create, request)
-
-    async def Update(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Update", context, self._handlers.update, request)
-
-    async def Apply(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Apply", context, self._handlers.apply, request)
-
-    async def Patch(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Patch", context, self._handlers.patch, request)
-
-    async def Delete(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Delete", context, self._handlers.delete, request)
-
-    async def DeleteCollection(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("DeleteCollection", context, self._handlers.delete_collection, request)
-
-    async def Batch(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._write("Batch", context, self._handlers.batch, request)
 
     async def Undo(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Plan the undo on this member, and send its writes to the leader."""
@@ -170,15 +153,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
 
             return await self._handlers.undo(message, caller, write, context.time_remaining())
 
-        return await self._unary("Undo", context, undo, request)
-
-    async def _write(
-        self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
-        async def by_leader(message: Message, caller: Caller) -> Any:
-            return await self._link.call("Objects", method, message, caller, local, context.time_remaining())
-
-        return await self._unary(method, context, by_leader, request)
+        return await self._unary("Undo", undo, request, context)
 
 
 class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
@@ -197,87 +172,37 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         callers: CallerResolver,
         clock: Clock,
     ) -> None:
-        super().__init__(callers, clock)
+        super().__init__("Cluster", link, callers, clock)
         self._cluster = cluster
-        self._membership = membership
         self._snapshots = snapshots
-        self._users = users
-        self._authority = authority
-        self._pod_ranges = pod_ranges
-        self._backups = backups
-        self._link = link
+        self._serve(self._unary, CheckBackupRepository=backups.check_repository, ExportKeys=snapshots.export_keys)
+        self._serve(
+            self._by_leader,
+            CreateJoinToken=cluster.create_join_token,
+            ListJoinTokens=cluster.list_join_tokens,
+            RevokeJoinToken=cluster.revoke_join_token,
+            AddUser=users.add,
+            ListUsers=users.list,
+            RevokeUser=users.revoke,
+            CaStatus=authority.status,
+            ListPodRanges=pod_ranges.list,
+            AddPodRange=pod_ranges.add,
+            EnableIpv6=pod_ranges.enable_ipv6,
+            RemovePodRange=pod_ranges.remove,
+            SetBackupSchedule=backups.set,
+            GetBackupSchedule=backups.get,
+            RunBackupSchedule=backups.run,
+            DeleteBackupSchedule=backups.delete,
+            TransferLeader=cluster.transfer_leader,
+            Announce=cluster.announce,
+            Members=membership.members,
+            AddMember=membership.add_member,
+            PromoteMember=membership.promote_member,
+            RemoveMember=membership.remove_member,
+        )
 
     async def Status(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("ClusterStatus", context, self._cluster.status, request)
-
-    async def CreateJoinToken(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("CreateJoinToken", context, self._cluster.create_join_token, request)
-
-    async def ListJoinTokens(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("ListJoinTokens", context, self._cluster.list_join_tokens, request)
-
-    async def RevokeJoinToken(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RevokeJoinToken", context, self._cluster.revoke_join_token, request)
-
-    async def AddUser(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("AddUser", context, self._users.add, request)
-
-    async def ListUsers(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("ListUsers", context, self._users.list, request)
-
-    async def RevokeUser(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RevokeUser", context, self._users.revoke, request)
-
-    async def CaStatus(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("CaStatus", context, self._authority.status, request)
-
-    async def ListPodRanges(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("ListPodRanges", context, self._pod_ranges.list, request)
-
-    async def AddPodRange(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("AddPodRange", context, self._pod_ranges.add, request)
-
-    async def EnableIpv6(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("EnableIpv6", context, self._pod_ranges.enable_ipv6, request)
-
-    async def RemovePodRange(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RemovePodRange", context, self._pod_ranges.remove, request)
-
-    async def SetBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("SetBackupSchedule", context, self._backups.set, request)
-
-    async def GetBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("GetBackupSchedule", context, self._backups.get, request)
-
-    async def RunBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RunBackupSchedule", context, self._backups.run, request)
-
-    async def DeleteBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("DeleteBackupSchedule", context, self._backups.delete, request)
-
-    async def CheckBackupRepository(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("CheckBackupRepository", context, self._backups.check_repository, request)
-
-    async def TransferLeader(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("TransferLeader", context, self._cluster.transfer_leader, request)
-
-    async def Announce(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("Announce", context, self._cluster.announce, request)
-
-    async def Members(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("Members", context, self._membership.members, request)
-
-    async def AddMember(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("AddMember", context, self._membership.add_member, request)
-
-    async def PromoteMember(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("PromoteMember", context, self._membership.promote_member, request)
-
-    async def RemoveMember(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RemoveMember", context, self._membership.remove_member, request)
-
-    async def ExportKeys(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._unary("ExportKeys", context, self._snapshots.export_keys, request)
+        return await self._unary("ClusterStatus", self._cluster.status, request, context)
 
     async def SaveSnapshot(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802
         async with aclosing(
@@ -286,59 +211,23 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
             async for part in parts:
                 yield part
 
-    async def _by_leader(
-        self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
-        async def by_leader(message: Message, caller: Caller) -> Any:
-            return await self._link.call("Cluster", method, message, caller, local, context.time_remaining())
-
-        return await self._unary(method, context, by_leader, request)
-
 
 class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
     """Forwards scheduling calls to the leader, whose scheduler holds the shared table of reservations."""
 
     def __init__(self, handlers: SchedulingHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
-        super().__init__(callers, clock)
-        self._handlers = handlers
-        self._link = link
-
-    async def Offers(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("Offers", context, self._handlers.offers, request)
-
-    async def Bind(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("Bind", context, self._handlers.bind, request)
-
-    async def _by_leader(
-        self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
-        async def by_leader(message: Message, caller: Caller) -> Any:
-            return await self._link.call("Scheduling", method, message, caller, local, context.time_remaining())
-
-        return await self._unary(method, context, by_leader, request)
+        super().__init__("Scheduling", link, callers, clock)
+        self._serve(self._by_leader, Offers=handlers.offers, Bind=handlers.bind)
 
 
 class EncryptionServicer(_Servicer, encryption_pb2_grpc.EncryptionServicer):
     """Forwards the calls about encryption keys to the leader."""
 
     def __init__(self, handlers: EncryptionHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
-        super().__init__(callers, clock)
-        self._handlers = handlers
-        self._link = link
-
-    async def EncryptionStatus(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("EncryptionStatus", context, self._handlers.status, request)
-
-    async def RotateEncryption(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("RotateEncryption", context, self._handlers.rotate, request)
-
-    async def ReportEncryption(self, request: Any, context: Any) -> Any:  # noqa: N802
-        return await self._by_leader("ReportEncryption", context, self._handlers.report, request)
-
-    async def _by_leader(
-        self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
-    ) -> Any:
-        async def by_leader(message: Message, caller: Caller) -> Any:
-            return await self._link.call("Encryption", method, message, caller, local, context.time_remaining())
-
-        return await self._unary(method, context, by_leader, request)
+        super().__init__("Encryption", link, callers, clock)
+        self._serve(
+            self._by_leader,
+            EncryptionStatus=handlers.status,
+            RotateEncryption=handlers.rotate,
+            ReportEncryption=handlers.report,
+        )
