@@ -21,6 +21,7 @@ from control.api.rest.negotiation import (
     not_acceptable,
 )
 from control.registry import Registry, Resource
+from control.registry.custom.kinds import version_order
 from steersman._document import Document
 
 AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
@@ -175,12 +176,9 @@ class Discovery:
 
     def _resources(self, group: str, version: str) -> Document | None:
         kinds = self.groups().get(group, {}).get(version)
-        listed = [] if kinds is not None else self._described().get((group, version))
+        listed = _api_resources(kinds) if kinds is not None else self._described().get((group, version))
         if listed is None:
             return None
-        for resource in sorted(kinds or (), key=lambda kind: kind.plural):
-            listed.append(_legacy(resource))
-            listed += [_legacy_subresource(resource, name) for name in sorted(resource.subresources)]
         return {
             "kind": "APIResourceList",
             "apiVersion": "v1",
@@ -189,32 +187,18 @@ class Discovery:
         }
 
     def _aggregated_discovery(self, version: str, *, core: bool) -> Document:
+        groups = {
+            group: {name: _api_resources(kinds) for name, kinds in versions.items()}
+            for group, versions in self.groups().items()
+            if (not group) is core
+        }
+        if not core:
+            groups |= self._unregistered_groups()
         return {
             "kind": "APIGroupDiscoveryList",
             "apiVersion": f"{AGGREGATED_GROUP}/{version}",
             "metadata": {},
-            "items": [
-                {
-                    "metadata": {"name": group, "creationTimestamp": None} if group else {"creationTimestamp": None},
-                    "versions": [
-                        {
-                            "version": name,
-                            "resources": [
-                                _aggregated_resource(kind) for kind in sorted(kinds, key=lambda kind: kind.plural)
-                            ],
-                            "freshness": "Current",
-                        }
-                        for name, kinds in versions.items()
-                    ],
-                }
-                for group, versions in self.groups().items()
-                if (not group) is core
-            ]
-            + (
-                []
-                if core
-                else [_described_group(group, versions) for group, versions in self._unregistered_groups().items()]
-            ),
+            "items": [_described_group(group, versions) for group, versions in groups.items()],
         }
 
     def _unregistered_groups(self) -> dict[str, dict[str, list[Document]]]:
@@ -231,16 +215,6 @@ class Discovery:
         }
 
 
-def version_order(version: str) -> tuple[int, int, int, str]:
-    """Return a sort key for Kubernetes' version priority: v2, v1, v1beta2, v1beta1, v1alpha1, others."""
-    text = version.removeprefix("v")
-    for rank, stage in ((1, "beta"), (2, "alpha")):
-        major, separator, minor = text.partition(stage)
-        if separator and major.isdecimal():
-            return rank, -int(major), -int(minor or 0) if minor.isdecimal() or not minor else 0, ""
-    return (0, -int(text), 0, "") if text.isdecimal() and version.startswith("v") else (3, 0, 0, version)
-
-
 _APIGROUP: Final = {"kind": "APIGroup", "apiVersion": "v1"}
 
 
@@ -255,6 +229,14 @@ def _core_versions(server: str) -> Document:
         "versions": ["v1"],
         "serverAddressByClientCIDRs": [{"clientCIDR": "0.0.0.0/0", "serverAddress": server}],
     }
+
+
+def _api_resources(kinds: Iterable[Resource]) -> list[Document]:
+    listed = []
+    for resource in sorted(kinds, key=lambda kind: kind.plural):
+        listed.append(_legacy(resource))
+        listed += [_legacy_subresource(resource, name) for name in sorted(resource.subresources)]
+    return listed
 
 
 def _legacy(resource: Resource) -> Document:
@@ -289,32 +271,6 @@ def _legacy_subresource(resource: Resource, name: str) -> Document:
     return entry
 
 
-def _aggregated_resource(resource: Resource) -> Document:
-    entry: Document = {
-        "resource": resource.plural,
-        "responseKind": {"group": resource.group, "version": resource.version, "kind": resource.kind},
-        "scope": "Namespaced" if resource.namespaced else "Cluster",
-        "singularResource": resource.singular,
-        "verbs": sorted(resource.verbs),
-    }
-    if resource.short_names:
-        entry["shortNames"] = list(resource.short_names)
-    if resource.categories:
-        entry["categories"] = list(resource.categories)
-    if resource.subresources:
-        entry["subresources"] = [_aggregated_subresource(resource, name) for name in sorted(resource.subresources)]
-    return entry
-
-
-def _aggregated_subresource(resource: Resource, name: str) -> Document:
-    group, version, kind = SUBRESOURCE_KINDS.get(name, (resource.group, resource.version, resource.kind))
-    return {
-        "subresource": name,
-        "responseKind": {"group": group, "version": version, "kind": kind},
-        "verbs": list(SUBRESOURCE_VERBS.get(name, ("get",))),
-    }
-
-
 def storage_hash(resource: Resource) -> str:
     """Hash a kind's stored group, version and kind, so that clients can detect a change of the storage version."""
     stored = resource.hub or resource
@@ -325,7 +281,7 @@ def storage_hash(resource: Resource) -> str:
 def _described_group(group: str, versions: dict[str, list[Document]]) -> Document:
     """Return a group in the aggregated representation, from APIResources."""
     return {
-        "metadata": {"name": group, "creationTimestamp": None},
+        "metadata": {"name": group, "creationTimestamp": None} if group else {"creationTimestamp": None},
         "versions": [
             {"version": version, "resources": _described_resources(group, version, kinds), "freshness": "Current"}
             for version, kinds in versions.items()

@@ -8,9 +8,9 @@ from dataclasses import replace
 import msgspec
 
 from control.api.rest import gnostic
-from control.api.rest.discovery import version_order
 from control.api.rest.openapi import OpenApi, build
 from control.registry import REGISTRY, enums, schemas
+from control.registry.custom.kinds import version_order
 
 
 def fields(data: bytes) -> Iterator[tuple[int, bytes | int]]:
