@@ -29,7 +29,7 @@ from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
-from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, posted_to, revision_of
+from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
 from control.api.writes.patches import Patch, ServerSideApply
 from control.api.writes.plans import Apply, Create, Update
 from control.ca.identity import Caller
@@ -48,12 +48,6 @@ if TYPE_CHECKING:
 
 BATCH_LIMIT = 1_000  # writes in one batch: limits it to about 3 MiB of log, and bounds its time in the event loop
 CHUNK = 200  # how many deletions of a collection are committed together
-
-_PROPAGATION = {
-    "Background": pb.DeleteRequest.BACKGROUND,
-    "Foreground": pb.DeleteRequest.FOREGROUND,
-    "Orphan": pb.DeleteRequest.ORPHAN,
-}
 
 
 class _TypeMeta(msgspec.Struct, gc=False):
@@ -336,7 +330,7 @@ class Handlers:
             type=pb.Type(kind="Pod", api_version="v1"),
             namespace=namespace,
             name=name,
-            propagation=_PROPAGATION.get(str(options.get("propagationPolicy")), pb.DeleteRequest.BACKGROUND),
+            propagation=PROPAGATION.get(str(options.get("propagationPolicy"))) or pb.DeleteRequest.BACKGROUND,
             options=request.options,
         )
         dry_run = options.get("dryRun") or []

@@ -12,8 +12,9 @@ from typing import Final
 from urllib.parse import parse_qsl
 
 from control.api.reads import paging
-from control.api.writes.parameters import MAX_INT64
-from steersman.errors import Cause, bad_request, invalid
+from control.api.writes.parameters import MAX_INT64, PROPAGATION
+from control.registry.fielderrors import ErrorList
+from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.durations import parse_duration
 
@@ -30,12 +31,6 @@ _VALIDATION: Final = {
     "Warn": pb.WriteOptions.WARN,
     "Strict": pb.WriteOptions.STRICT,
     "": pb.WriteOptions.WARN,  # Kubernetes' default
-}
-_PROPAGATION: Final = {
-    "": pb.DeleteRequest.PROPAGATION_UNSPECIFIED,
-    "Background": pb.DeleteRequest.BACKGROUND,
-    "Foreground": pb.DeleteRequest.FOREGROUND,
-    "Orphan": pb.DeleteRequest.ORPHAN,
 }
 
 
@@ -142,61 +137,42 @@ def _is_revision(text: str) -> bool:
 
 def _check_list(options: ListOptions, revision: str) -> None:
     """Check which options may be combined (KEP 2340 and 3157)."""
-    problems = []
+    errors = ErrorList()
     if options.initial_events is not None:
-        problems.append(_forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+        errors.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list")
     if options.match:
         if not revision:
-            problems.append(
-                _forbidden(
-                    "resourceVersionMatch", "resourceVersionMatch is forbidden unless resourceVersion is provided"
-                )
+            errors.forbidden(
+                "resourceVersionMatch", "resourceVersionMatch is forbidden unless resourceVersion is provided"
             )
         if options.continue_token:
-            problems.append(
-                _forbidden("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
-            )
+            errors.forbidden("resourceVersionMatch", "resourceVersionMatch is forbidden when continue is provided")
         if options.match not in (EXACT, NOT_OLDER):
-            problems.append(_unsupported("resourceVersionMatch", options.match, EXACT, NOT_OLDER))
+            errors.unsupported("resourceVersionMatch", options.match, (EXACT, NOT_OLDER))
         if options.match == EXACT and options.revision == 0:
-            problems.append(
-                _forbidden("resourceVersionMatch", 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+            errors.forbidden(
+                "resourceVersionMatch", 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'
             )
-    if problems:
-        raise invalid("ListOptions", "", problems, group=META_GROUP)
+    errors.refuse("ListOptions", "", META_GROUP)
 
 
 def _check_watch(options: ListOptions) -> None:
-    problems = []
+    errors = ErrorList()
     if options.match:
         if options.initial_events is None:
-            problems.append(
-                _forbidden(
-                    "resourceVersionMatch",
-                    "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided",
-                )
+            errors.forbidden(
+                "resourceVersionMatch",
+                "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided",
             )
         elif options.match != NOT_OLDER:
-            problems.append(_unsupported("resourceVersionMatch", options.match, NOT_OLDER))
+            errors.unsupported("resourceVersionMatch", options.match, (NOT_OLDER,))
     elif options.initial_events is not None:
-        problems.append(
-            _forbidden(
-                "resourceVersionMatch", "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
-            )
+        errors.forbidden(
+            "resourceVersionMatch", "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
         )
     if options.continue_token:
-        problems.append(_forbidden("continue", "continue is forbidden for watch"))
-    if problems:
-        raise invalid("ListOptions", "", problems, group=META_GROUP)
-
-
-def _forbidden(field: str, reason: str) -> Cause:
-    return Cause("FieldValueForbidden", f"Forbidden: {reason}", field)
-
-
-def _unsupported(field: str, value: str, *supported: str) -> Cause:
-    choices = ", ".join(f'"{choice}"' for choice in supported)
-    return Cause("FieldValueNotSupported", f'Unsupported value: "{value}": supported values: {choices}', field)
+        errors.forbidden("continue", "continue is forbidden for watch")
+    errors.refuse("ListOptions", "", META_GROUP)
 
 
 def write_options(query: Query, agent: str, kind: str) -> pb.WriteOptions:
@@ -207,27 +183,18 @@ def write_options(query: Query, agent: str, kind: str) -> pb.WriteOptions:
     if not query:
         return _plain_options(agent)
     options = pb.WriteOptions(field_validation=pb.WriteOptions.WARN, client=agent)
-    problems = []
+    errors = ErrorList()
     dry_run, validation = query.get("dryRun", ""), query.get("fieldValidation", "")
     manager = query.get("fieldManager", "")
     if dry_run not in ("", "All"):
-        problems.append(_unsupported("dryRun", dry_run, "All"))
+        errors.unsupported("dryRun", dry_run, ("All",))
     if validation not in _VALIDATION:
-        problems.append(_unsupported("fieldValidation", validation, "Ignore", "Strict", "Warn"))
+        errors.unsupported("fieldValidation", validation, ("Ignore", "Strict", "Warn"))
     if len(manager) > MANAGER_LIMIT:
-        problems.append(
-            Cause("FieldValueTooLong", f"Too long: may not be more than {MANAGER_LIMIT} bytes", "fieldManager")
-        )
+        errors.too_long("fieldManager", MANAGER_LIMIT)
     if not manager.isprintable():
-        problems.append(
-            Cause(
-                "FieldValueInvalid",
-                f"Invalid value: {manager!r}: should only contain printable characters",
-                "fieldManager",
-            )
-        )
-    if problems:
-        raise invalid(kind, "", problems, group=META_GROUP)
+        errors.invalid("fieldManager", manager, "should only contain printable characters")
+    errors.refuse(kind, "", META_GROUP)
     options.dry_run = dry_run == "All"
     options.field_validation = _VALIDATION[validation]
     options.field_manager = manager
@@ -242,19 +209,12 @@ def _plain_options(agent: str) -> pb.WriteOptions:
 
 def propagation(policy: str, orphan: bool | None) -> pb.DeleteRequest.Propagation.ValueType:
     """Return a deletion's propagation policy. Raises ApiError 422."""
-    problems = []
+    errors = ErrorList()
     if policy and orphan is not None:
-        problems.append(
-            Cause(
-                "FieldValueInvalid",
-                f'Invalid value: "{policy}": orphanDependents and deletionPropagation cannot be both set',
-                "propagationPolicy",
-            )
-        )
-    if policy not in _PROPAGATION:
-        problems.append(_unsupported("propagationPolicy", policy, "Background", "Foreground", "Orphan"))
-    if problems:
-        raise invalid("DeleteOptions", "", problems, group=META_GROUP)
+        errors.invalid("propagationPolicy", policy, "orphanDependents and deletionPropagation cannot be both set")
+    if policy not in PROPAGATION:
+        errors.unsupported("propagationPolicy", policy, ("Background", "Foreground", "Orphan"))
+    errors.refuse("DeleteOptions", "", META_GROUP)
     if orphan is not None:
         return pb.DeleteRequest.ORPHAN if orphan else pb.DeleteRequest.BACKGROUND
-    return _PROPAGATION[policy]
+    return PROPAGATION[policy]

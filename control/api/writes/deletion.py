@@ -16,18 +16,14 @@ from control.api.messages import object_of, object_of_kv
 from control.api.reads.objects import check_namespace
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
+from control.api.writes.parameters import PROPAGATION
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
 from control.store.interface import Committed, Delete, KeyValue, Put
 from steersman.errors import bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
 
-_PROPAGATION = {
-    pb.DeleteRequest.PROPAGATION_UNSPECIFIED: "",
-    pb.DeleteRequest.BACKGROUND: "Background",
-    pb.DeleteRequest.FOREGROUND: "Foreground",
-    pb.DeleteRequest.ORPHAN: "Orphan",
-}
+_PROPAGATION = {number: name for name, number in PROPAGATION.items()}
 
 
 class Deletion(Write):

@@ -16,6 +16,13 @@ MAX_INT64: Final = (1 << 63) - 1
 DEFAULT_NAMESPACE: Final = "default"
 UNNAMED: Final = "cannot use generateName with apply: set metadata.name"
 
+PROPAGATION: Final = {
+    "": pb.DeleteRequest.PROPAGATION_UNSPECIFIED,
+    "Background": pb.DeleteRequest.BACKGROUND,
+    "Foreground": pb.DeleteRequest.FOREGROUND,
+    "Orphan": pb.DeleteRequest.ORPHAN,
+}
+
 
 def posted_to(request: pb.CreateRequest, metadata: Mapping[str, Any]) -> tuple[str, str]:
     """Return the namespace and name that a subresource request targets. They default to the document's.
