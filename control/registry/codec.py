@@ -97,6 +97,14 @@ def identity(data: bytes) -> dict[str, Any]:
     return parse(data, IGNORE)[0]
 
 
+def type_of(document: dict[str, Any]) -> tuple[str, str]:
+    """Return a manifest's apiVersion and kind. Raises ApiError 400 if either is missing."""
+    for name in ("apiVersion", "kind"):
+        if not isinstance(document.get(name), str) or not document[name]:
+            raise bad_request(f"Object '{name}' is missing: every manifest must set apiVersion and kind")
+    return document["apiVersion"], document["kind"]
+
+
 def encode(document: dict[str, Any]) -> tuple[bytes, int]:
     """Return the bytes to store and the offset in them at which the store inserts the revision.
 

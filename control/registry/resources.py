@@ -430,11 +430,6 @@ class Registry:
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Resource, Document, list[str]]:
         """Like `Resource.decode`, but look up the resource from the body's apiVersion and kind."""
         document, messages = codec.parse(data, WARN if mode == STRICT else mode)
-        api_version, kind = document.get("apiVersion"), document.get("kind")
-        for name, value in (("apiVersion", api_version), ("kind", kind)):
-            if not isinstance(value, str) or not value:
-                raise bad_request(f"Object '{name}' is missing: every manifest must set apiVersion and kind")
-        assert isinstance(api_version, str)
-        assert isinstance(kind, str)
+        api_version, kind = codec.type_of(document)
         resource = self.find(api_version=api_version, kind=kind)
         return resource, document, resource.normalize_parsed(document, mode, messages)

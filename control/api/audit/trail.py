@@ -13,7 +13,6 @@ entry's stages are written once each.
 
 from __future__ import annotations
 
-import datetime as dt
 from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -37,7 +36,7 @@ from control.api.audit.sink import AuditLog
 from control.api.heads import head_of
 from control.ca.identity import Caller, user_info
 from control.registry import Resource
-from steersman.clock import Clock, Entropy
+from steersman.clock import Clock, Entropy, rfc3339_micro
 from steersman.errors import ApiError
 
 DECISION: Final = "authorization.k8s.io/decision"
@@ -84,13 +83,6 @@ def gather() -> dict[str, str]:
     _current.set(None)
     _forwarded_annotations.set(annotations)
     return annotations
-
-
-def answering(code: int) -> None:
-    """Record that the current request's response has started: a watch or another stream."""
-    entry = _current.get()
-    if entry is not None:
-        entry.started(code)
 
 
 def note_request(body: bytes) -> None:
@@ -240,8 +232,8 @@ class Entry:
             event["requestObject"] = self._logged_body(self.request)
         if stage == COMPLETE and rank >= LEVELS.index(REQUEST_RESPONSE) and response:
             event["responseObject"] = self._logged_body(response)
-        event["requestReceivedTimestamp"] = _micro_time(self._received)
-        event["stageTimestamp"] = _micro_time(self._clock.now())
+        event["requestReceivedTimestamp"] = rfc3339_micro(self._received)
+        event["stageTimestamp"] = rfc3339_micro(self._clock.now())
         if self.annotations:
             event["annotations"] = dict(self.annotations)
         self._sink.put(event)
@@ -276,7 +268,3 @@ class Entry:
             if isinstance(item, dict) and isinstance(item.get("metadata"), dict):
                 item["metadata"].pop("managedFields", None)
         return document
-
-
-def _micro_time(when: dt.datetime) -> str:
-    return f"{when:%Y-%m-%dT%H:%M:%S}.{when.microsecond:06d}Z"

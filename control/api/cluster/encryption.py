@@ -253,11 +253,4 @@ class EncryptionHandlers:
 
 def message_of(name: str, report: Report) -> pb.MemberEncryption:
     """A report as a protobuf message."""
-    return pb.MemberEncryption(
-        name=name,
-        keys=report.keys,
-        seals_with=report.seals_with,
-        on_disk=report.on_disk,
-        rewritten=report.rewritten,
-        problem=report.problem,
-    )
+    return pb.MemberEncryption(name=name, **msgspec.structs.asdict(report))

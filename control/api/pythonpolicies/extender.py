@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
-from control import registry
 from control.api.context import ApiContext
 from control.api.pythonpolicies.admission import PythonPolicies
 from control.api.pythonpolicies.process import PolicyError
@@ -29,7 +27,9 @@ class PolicyExtender:
         ]
         if not functions:
             return {}
-        pod_documents = [(pod.uid, document) for pod in pods if (document := self._document(pod)) is not None]
+        pod_documents = [
+            (pod.uid, document) for pod in pods if (document := self._context.find("Pod", pod.namespace, pod.name))
+        ]
         nodes = self._context.objects("Node", "")
         names = [node["metadata"]["name"] for node in nodes]
         refused: dict[str, dict[str, str]] = {uid: {} for uid, _ in pod_documents}
@@ -46,7 +46,3 @@ class PolicyExtender:
                     elif result and name not in refused[uid]:
                         refused[uid][name] = result
         return {uid: Opinion(refused[uid], scores[uid]) for uid, _ in pod_documents}
-
-    def _document(self, pod: PodInfo) -> dict[str, Any] | None:
-        kv = self._context.store.peek(f"/core/pods/{pod.namespace}/{pod.name}")
-        return registry.decode_stored(kv.value) if kv is not None else None

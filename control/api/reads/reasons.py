@@ -23,6 +23,7 @@ from control.api.reads.agents import AgentLink, OpenStream
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
 from control.api.reads.logtails import log_tail
+from control.api.reads.objects import check_namespace
 from control.ca.identity import Caller
 from control.insight import changes, trace, why
 from control.insight.changes import Change
@@ -69,8 +70,7 @@ class ReasonReader:
             raise ApiError(
                 "MethodNotAllowed", f"{resource.qualified} are computed on request, so there is nothing to explain"
             )
-        if resource.namespaced and not request.namespace:
-            raise bad_request(f"{resource.plural} are namespaced: specify a namespace")
+        check_namespace(resource, request.namespace)
         if request.verb or request.refusal:
             return pb.WhyResponse(json=(await self._refusal(resource, request, caller)).encode())
         if not request.name:

@@ -28,7 +28,7 @@ from control.api.reads.openwatches import OpenWatch, OpenWatches
 from control.api.selection import Selection
 from control.ca.identity import Caller
 from control.registry import Resource
-from control.store.interface import Cause, Event, EventBatch, FutureRevisionError, KeyValue, StoreError
+from control.store.interface import Cause, Event, EventBatch, KeyValue, StoreError
 from steersman.errors import ApiError, bad_request, expired
 from steersman.v1 import objects_pb2 as pb
 
@@ -133,10 +133,10 @@ class WatchReader:
     async def _start(self, revision: int, *, initial: bool) -> int:
         """Return the revision after which events follow; a member that lags catches up with its client first."""
         store = self._context.store
-        if not revision or revision > store.revision:
+        if revision:
+            await self._reads.reached(revision)
+        else:
             await self._context.barrier.wait()
-            if revision > store.revision:
-                raise FutureRevisionError(f"{revision}, current: {store.revision}")
         return store.revision if initial or not revision else revision
 
     async def _initial(

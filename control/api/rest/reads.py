@@ -36,7 +36,6 @@ from control.registry import Resource
 from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError
 from steersman.errors import bad_request
-from steersman.v1 import objects_pb2 as pb
 
 
 class _Object(msgspec.Struct, gc=False):
@@ -50,7 +49,6 @@ class ReadHandlers:
     """Serves get and list requests."""
 
     def __init__(self, handlers: Handlers) -> None:
-        self._handlers = handlers
         self._reads = handlers.reads
         self._clock = handlers.context.clock
         self.serialized = SerializedObjects(sizing.buffer_bytes(sizing.available_memory()))
@@ -62,14 +60,9 @@ class ReadHandlers:
             document = await self._reads.virtual_get(resource, target.namespace, target.name, target.caller)
             value = msgspec.json.encode(document)
         elif subresource == "scale":
-            message = pb.GetRequest(
-                type=pb.Type(api_version=resource.api_version, kind=resource.kind),
-                namespace=target.namespace,
-                name=target.name,
-                subresource=subresource,
-            )
-            scale = await self._reads.get(message, target.caller)
-            resource, value = registry.SCALES, scale.object.json
+            kv = await self._reads.find(resource, target.namespace, target.name, target.caller, subresource=subresource)
+            scale = registry.to_scale(resource, registry.decode_stored(kv.value))
+            resource, value = registry.SCALES, msgspec.json.encode(scale)
         else:
             stale_ok = query.get("resourceVersion") == "0"
             kv = await self._reads.find(

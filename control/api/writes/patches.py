@@ -60,7 +60,7 @@ class _Applying(Change):
             config["metadata"] = {}
         problems = managedfields.errors(resource.shape, config)
         if problems:
-            kind = f"{_group_version(resource)}, Kind={resource.kind}"
+            kind = f"{resource.group}/{resource.version}, Kind={resource.kind}"
             raise bad_request(
                 f"failed to create typed patch object ({namespace}/{name}; {kind}): {managedfields.message_of(problems)}"
             )
@@ -103,7 +103,7 @@ class ServerSideApply(_Applying):
     def _target(self) -> tuple[Resource, str, str]:
         if self._resolved_target is None:
             config = codec.identity(self._request.object.json)
-            api_version, kind = _type_of(config)
+            api_version, kind = codec.type_of(config)
             resource = self._context.registry.find(api_version=api_version, kind=kind)
             metadata = config.get("metadata")
             metadata = metadata if isinstance(metadata, dict) else {}
@@ -181,17 +181,9 @@ def _patched_scale(scale: Document, patch: bytes, format_name: str, mode: str) -
     return patched
 
 
-def _type_of(config: Document) -> tuple[str, str]:
-    api_version, kind = config.get("apiVersion"), config.get("kind")
-    for field, value in (("apiVersion", api_version), ("kind", kind)):
-        if not isinstance(value, str) or not value:
-            raise bad_request(f"Object '{field}' is missing: every manifest must set apiVersion and kind")
-    return str(api_version), str(kind)
-
-
 def _check_type(resource: Resource, config: Document, subresource: str) -> None:
     """Raise ApiError 400 if an apply configuration's kind or version differs from the request's."""
-    actual = _type_of(config)
+    actual = codec.type_of(config)
     expected = (SCALE_VERSION, "Scale") if subresource == "scale" else (resource.api_version, resource.kind)
     if actual[1] != expected[1]:
         raise bad_request(f"invalid object type: {actual[0]}, Kind={actual[1]}")
@@ -199,10 +191,6 @@ def _check_type(resource: Resource, config: Document, subresource: str) -> None:
         raise bad_request(
             f"Incorrect version specified in apply patch. Specified patch version: {actual[0]}, expected: {expected[0]}"
         )
-
-
-def _group_version(resource: Resource) -> str:
-    return f"{resource.group}/{resource.version}"
 
 
 def _parent_config(resource: Resource, scale: Document) -> Document:

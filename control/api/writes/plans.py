@@ -63,7 +63,6 @@ class Change(Write):
     def __init__(self, context: ApiContext, allocator: Allocator, options: pb.WriteOptions, caller: Caller) -> None:
         self._context = context
         self._allocator = allocator
-        self._options = options
         self._caller = caller
         self._mode = mode_of(options)
         self._cause = cause_of(options, caller)
@@ -581,11 +580,8 @@ class Apply(Change):
     def _target(self) -> tuple[Resource, str, str]:
         if self._parsed is None:
             manifest, _ = registry.parse(self._request.object.json, self._mode)
-            kind, api_version = manifest.get("kind"), manifest.get("apiVersion")
-            for field, value in (("apiVersion", api_version), ("kind", kind)):
-                if not isinstance(value, str) or not value:
-                    raise bad_request(f"Object '{field}' is missing: every manifest must set apiVersion and kind")
-            resource = self._context.registry.find(api_version=str(api_version), kind=str(kind))
+            api_version, kind = codec.type_of(manifest)
+            resource = self._context.registry.find(api_version=api_version, kind=kind)
             metadata = manifest.get("metadata")
             if not isinstance(metadata, dict):
                 raise bad_request("metadata: Required value: the manifest must set metadata.name")
