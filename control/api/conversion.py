@@ -19,7 +19,7 @@ import msgspec
 from control import registry
 from control.registry import Resource
 from control.registry.versions import PureConversion
-from control.store.interface import Event, EventBatch, KeyValue
+from control.store.interface import EventBatch, KeyValue
 from steersman._document import Document
 
 Spliced = tuple[bytes, int]  # bytes, and where the revision is inserted
@@ -71,12 +71,8 @@ async def batch(resource: Resource, changes: EventBatch) -> EventBatch:
         previous = event.previous
         if previous is not None:
             previous = msgspec.structs.replace(previous, value=next(served))
-        events.append(_event(event, value, previous))
+        events.append(msgspec.structs.replace(event, value=value, previous=previous))
     return msgspec.structs.replace(changes, events=tuple(events))
-
-
-def _event(event: Event, value: bytes | None, previous: KeyValue | None) -> Event:
-    return msgspec.structs.replace(event, value=value, previous=previous)
 
 
 class Encoded(NamedTuple):

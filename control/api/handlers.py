@@ -350,8 +350,6 @@ class Handlers:
 
 def _virtual_kind(kinds: Registry, data: bytes) -> Resource | None:
     """Return the virtual kind that a document declares, or None if the kind is not virtual, or cannot be read."""
-    if not kinds.has_virtual:
-        return None
     try:
         type_meta = _type_meta.decode(data)
         resource: Resource = kinds.find(api_version=type_meta.apiVersion, kind=type_meta.kind)

@@ -48,12 +48,9 @@ class Selection:
         """Parse the selectors. Raises ApiError 400 for a selector that cannot be parsed or names an unknown field."""
         try:
             self.labels = selectors.parse(labels)
-            parsed = selectors.parse_fields(field_selector)
         except ValueError as error:
             raise bad_request(str(error)) from None
-        if parsed:
-            fields.check(resource, parsed)
-        self.fields = parsed
+        self.fields = parsed = fields.parse(resource, field_selector)
         self.label_text, self.field_text = labels, field_selector
         self._resource = resource
         equalities = parsed.equalities()

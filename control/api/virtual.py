@@ -15,7 +15,6 @@ virtual resource has a known schema. A handler returns the response document, or
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NoReturn, Protocol
 
 from control.api.selection import Selection
@@ -56,10 +55,6 @@ class SubresourceAction(Protocol):
     ) -> Document:
         """Act on the parent `namespace`/`name` of kind `resource`, as the posted document says."""
         ...
-
-
-Virtuals = Mapping[str, Virtual]
-Actions = Mapping[tuple[str, str], SubresourceAction]
 
 
 def selected(documents: list[Document], resource: Resource, selector: Selection) -> list[Document]:

@@ -36,7 +36,7 @@ Reads:
     REGISTRY.resources -> tuple[Resource, ...]                       # discovery
     decode_stored(value) -> document
     fields.parse(resource, text) -> Selector; fields.extract(resource, document) -> {path: value}
-    table(resource, documents, now, wide=True, include="Metadata", revision=…, …) -> a Table
+    table(resource, documents, now, include="Metadata", revision=…, …) -> a Table
 
 `mode` is STRICT, WARN or IGNORE (fieldValidation). `context` is a `Context(now, uid, suffix)`.
 

@@ -32,22 +32,13 @@ def parse(resource: Resource, text: str) -> Selector:
         selector = parse_fields(text)
     except ValueError as error:
         raise bad_request(str(error)) from None
-    check(resource, selector)
-    return selector
-
-
-def check(resource: Resource, selector: Selector) -> None:
-    """Check that a kind can be selected by all the fields that the selector names.
-
-    Raises:
-        ApiError: 400, naming the unsupported field and the supported ones.
-    """
     supported = ("metadata.name", "metadata.namespace", *resource.selectable)
     for requirement in selector.requirements:
         if requirement.key not in supported:
             raise bad_request(
                 f"field label not supported: {requirement.key}: {resource.plural} can be selected by {', '.join(supported)}"
             )
+    return selector
 
 
 def extract(resource: Resource, document: Mapping[str, Any]) -> dict[str, str]:

@@ -390,7 +390,6 @@ class Registry:
                 by_name.setdefault(name, resource)
         self.resources = resources
         self.by_prefix = {resource.prefix: resource for resource in reversed(resources) if not resource.virtual}
-        self.has_virtual = any(resource.virtual for resource in resources)
         self._by_kind, self._by_name = by_kind, by_name
 
     def resolve_key(self, key: str) -> tuple[Resource, str, str] | None:

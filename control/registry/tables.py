@@ -43,7 +43,6 @@ def table(
     documents: Iterable[Mapping[str, Any]],
     now: dt.datetime,
     *,
-    wide: bool = True,
     include: str = "Metadata",
     revision: int = 0,
     continue_token: str = "",
@@ -51,11 +50,10 @@ def table(
 ) -> dict[str, Any]:
     """Return a Table of the objects.
 
-    `wide` includes the columns of priority 1, which clients can hide themselves. `include` selects how much of the
+    It includes the columns of priority 1, which clients can hide themselves. `include` selects how much of the
     object each row contains: "Metadata", "Object" or "None". `revision`, `continue_token` and `remaining` come from the
     list.
     """
-    column_indexes = [index for index, column in enumerate(resource.columns) if wide or column.priority == 0]
     metadata: dict[str, Any] = {"resourceVersion": str(revision) if revision else ""}
     if continue_token:
         metadata["continue"] = continue_token
@@ -64,8 +62,7 @@ def table(
     assert resource.row is not None
     rows = []
     for document in documents:
-        cells = resource.row(dict(document), now)
-        row: dict[str, Any] = {"cells": [cells[index] for index in column_indexes]}
+        row: dict[str, Any] = {"cells": resource.row(dict(document), now)}
         if include == "Metadata":
             row["object"] = {
                 "kind": "PartialObjectMetadata",
@@ -87,7 +84,7 @@ def table(
                 "description": column.description,
                 "priority": column.priority,
             }
-            for column in (resource.columns[index] for index in column_indexes)
+            for column in resource.columns
         ],
         "rows": rows,
     }

@@ -33,7 +33,6 @@ from control.raft.interface import (
     BusyError,
     LeaderState,
     NotLeaderError,
-    RaftConfig,
     RaftError,
     RaftStatus,
     StateMachine,
@@ -69,7 +68,7 @@ from control.store.interface import (
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Version, validate
 from control.store.watch import Watcher
-from steersman.clock import Clock, Entropy
+from steersman.clock import Clock
 from steersman_common.cancellation import cancel_and_wait
 
 GIB = 1 << 30
@@ -156,7 +155,7 @@ class StoreMachine:
 
 
 class EmbeddedStore(Store):
-    """A `Store` that is replicated with Raft. Use `open_embedded`, unless you need a custom Raft node."""
+    """A `Store` that is replicated with Raft."""
 
     def __init__(
         self,
@@ -389,27 +388,3 @@ class EmbeddedStore(Store):
 def _advances_deletion(op: Put | Delete | Check) -> bool:
     """Whether an operation is allowed on a full disk: a check, a deletion, or an update of a terminating object."""
     return not isinstance(op, Put) or (op.expect != 0 and b'"deletionTimestamp":' in op.value)
-
-
-async def open_embedded(
-    config: RaftConfig,
-    clock: Clock,
-    entropy: Entropy,
-    *,
-    budget: Budget | None = None,
-    quota_bytes: int = QUOTA_BYTES,
-    registry: CollectorRegistry | None = None,
-    cipher: ValueCipher | None = None,
-) -> EmbeddedStore:
-    """Start a member and its store. The caller must `stop` the store. Raises LogDamagedError, OSError."""
-    store = EmbeddedStore(
-        lambda machine: RaftNode(config, machine, clock, entropy),
-        clock,
-        budget=budget,
-        quota_bytes=quota_bytes,
-        max_txn_bytes=config.max_entry_bytes,
-        registry=registry,
-        cipher=cipher,
-    )
-    await store.start()
-    return store

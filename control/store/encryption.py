@@ -100,11 +100,6 @@ class ValueCipher:
         self.primary = ""
         self.rekey(keys)
 
-    @property
-    def ids(self) -> tuple[str, ...]:
-        """The IDs of the available keys. The first key encrypts."""
-        return tuple(self._keys)
-
     def rekey(self, keys: Sequence[EncryptionKey]) -> bool:
         """Replace the keys, and return whether they changed."""
         fresh = {key.id: key for key in keys}

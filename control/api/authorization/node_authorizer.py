@@ -27,7 +27,7 @@ from control.store.interface import Store
 from steersman_common.images import namespaces
 from steersman_common.references import driver_secrets, pod_references
 
-PODS, NODES = "/core/pods/", "/core/nodes/"
+PODS: Final = "/core/pods/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"
 ATTACHMENTS: Final = "/storage.k8s.io/volumeattachments/"
 IMAGES: Final = "/v2/"

@@ -87,7 +87,6 @@ class GrpcServer:
     def __init__(
         self, address: str, pki: PkiFolder, registrations: Sequence[Register], *, client_certificates: bool = True
     ) -> None:
-        self._address = address
         self._server = grpc.aio.server(options=OPTIONS if client_certificates else BOOTSTRAP_OPTIONS)
         services: Any = _Services(self._server)
         for register in registrations:

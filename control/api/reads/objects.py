@@ -125,9 +125,9 @@ class ObjectReader:
             raise not_found(resource.plural, name, group=resource.group)
         return kv if resource.served_as_stored else (await conversion.states(resource, (kv,)))[0]
 
-    async def list(self, request: pb.ListRequest, caller: Caller, *, verb: str = "list") -> pb.ListResponse:
-        """List the matching objects at one revision. The caller needs permission for `verb`."""
-        return (await self.listed(request, caller, verb))[0]
+    async def list(self, request: pb.ListRequest, caller: Caller) -> pb.ListResponse:
+        """List the matching objects at one revision."""
+        return (await self.listed(request, caller))[0]
 
     async def listed(
         self, request: pb.ListRequest, caller: Caller, verb: str = "list"
@@ -282,7 +282,6 @@ class ObjectReader:
             resource,
             documents,
             self._context.clock.now() if point is None or point.time is None else point.time,
-            wide=True,
             include="Metadata",
             revision=revision,
             continue_token=following.continue_token if following is not None else "",

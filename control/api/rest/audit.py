@@ -38,10 +38,6 @@ class RequestAudit:
         self._id_count += 1
         return f"{self._id_prefix}{self._id_count:012x}"
 
-    def called(self, request: Request, caller: Caller) -> None:
-        """Record the authenticated caller, before impersonation."""
-        request.caller = caller
-
     def begin(self, request: Request, caller: Caller, verb: str, info: RequestInfo | None = None) -> None:
         """Start the entry once the caller and the verb are known. `info` is None for a non-resource path."""
         if self._auditor is None:

@@ -167,7 +167,6 @@ class ReadHandlers:
             resource,
             map(msgspec.json.decode, values),
             self._clock.now(),
-            wide=True,
             include=include,
             revision=listing.revision,
             continue_token=listing.continue_token,

@@ -264,7 +264,7 @@ class Router:
         if info.subresource and not info.watch:
             supported = SUBRESOURCE_VERBS.get(info.subresource, ("get",))
         verb, handler = verbs.get(method, ("", None))
-        if handler is None or (verb not in supported and resource.qualified):
+        if handler is None or verb not in supported:
             raise NotAllowedError([name for name, (candidate, _) in verbs.items() if candidate in supported])
         if resource.namespaced and not info.namespace and (info.name or verb in ("create", "deletecollection")):
             raise unknown_path() if info.name else NotAllowedError(["GET"])
@@ -285,7 +285,7 @@ class Router:
             raise unauthorized()
         if self._revocations is not None and request.is_long_running:
             self._revocations.hold(request, caller, lambda _error: request.disconnect())
-        self._audit.called(request, caller)
+        request.caller = caller  # before impersonation, for the audit entry of a refusal
         if not impersonation.is_requested(request.headers):
             return caller
         return impersonation.impersonated(self._context.authorizer, caller, request.headers.items())
@@ -368,7 +368,8 @@ class Router:
         self._metrics.begin(request, counting.of_path(request.method, path))
         if request.method not in ("GET", "HEAD"):
             raise NotAllowedError(["GET"])
-        self._authorize_path(caller, path, allow_anonymous)
+        if not allow_anonymous:
+            require(self._context.authorizer, caller, Access("get", path=path))
         await self._take_seat(request, self._flows.of_path(caller, request.method.lower(), path))
         if name in health.PATHS:
             return await health.answer(path, request.target.partition("?")[2], self._checks)
@@ -422,11 +423,6 @@ class Router:
             return Response(b"", CIMultiDict({"Location": f"{path}?hash={digest}"}), 301)
         openapi.media_v3(accept)
         return responses.cached(request, body, JSON_TYPE, digest, forever=bool(requested_digest))
-
-    def _authorize_path(self, caller: Caller, path: str, allow_anonymous: bool) -> None:
-        """Authorize a non-resource request. Raises ApiError Forbidden unless the caller may read a path."""
-        if not allow_anonymous:
-            require(self._context.authorizer, caller, Access("get", "", "", path=path))
 
 
 class NotAllowedError(ApiError):

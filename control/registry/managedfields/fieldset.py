@@ -159,16 +159,6 @@ def covers(left: Fields, right: Fields) -> bool:
     return True
 
 
-def has(fields: Fields, *path: str) -> bool:
-    """Whether a path is a member."""
-    for element in path:
-        child = fields.get(element)
-        if child is None:
-            return False
-        fields = child
-    return not fields or SELF in fields
-
-
 def only(*path: str) -> Fields:
     """Return the set that contains only this path."""
     node = LEAF

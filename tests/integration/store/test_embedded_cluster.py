@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from control.raft.node import RaftConfig
-from control.store.embedded import EmbeddedStore, open_embedded
+from control.raft.node import RaftConfig, RaftNode
+from control.store.embedded import EmbeddedStore
 from control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.store.conftest import NAMES, certificates
@@ -41,7 +41,9 @@ class ReplicatedStores:
             tls=self.tls[name],
             **{"segment_bytes": 1 << 20, **more},
         )
-        store = await open_embedded(config, SystemClock(), SystemEntropy())
+        clock = SystemClock()
+        store = EmbeddedStore(lambda machine: RaftNode(config, machine, clock, SystemEntropy()), clock)
+        await store.start()
         self.stores[name] = store
         return store
 

@@ -5,7 +5,8 @@ nothing needs the old key.
 from pathlib import Path
 
 from control.raft.interface import RaftConfig
-from control.store.embedded import EmbeddedStore, open_embedded
+from control.raft.node import RaftNode
+from control.store.embedded import EmbeddedStore
 from control.store.encryption import EncryptionKey, ValueCipher, key_ids_on_disk
 from control.store.interface import Put, Txn
 from steersman.clock import SystemClock, SystemEntropy
@@ -29,7 +30,13 @@ async def member(folder: Path, *keys: EncryptionKey) -> EmbeddedStore:
         segment_bytes=1 << 20,
         tick_s=0.02,
     )
-    store = await open_embedded(config, SystemClock(), SystemEntropy(), cipher=ValueCipher(keys, SystemEntropy()))
+    clock = SystemClock()
+    store = EmbeddedStore(
+        lambda machine: RaftNode(config, machine, clock, SystemEntropy()),
+        clock,
+        cipher=ValueCipher(keys, SystemEntropy()),
+    )
+    await store.start()
     await until(lambda: store.is_leader)
     return store
 

@@ -190,10 +190,7 @@ def _accepted(frame: StreamFrame, start: Start) -> bool:
 class SpdyClient:
     """A client with a SPDY stream for each of the channels, each named by its header `streamtype`."""
 
-    def __init__(
-        self, session: SpdySession, reader: asyncio.Task[None], streams: dict[str, SpdyStream], protocol: str
-    ) -> None:
-        self._session = session
+    def __init__(self, reader: asyncio.Task[None], streams: dict[str, SpdyStream], protocol: str) -> None:
         self._reader = reader
         self._streams = streams
         self._protocol = protocol
@@ -306,7 +303,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     reader = asyncio.create_task(session.run())
     try:
         streams = await _accept_streams(session, reader, expected_streams(start, protocol))
-        spdy = SpdyClient(session, reader, streams, protocol)
+        spdy = SpdyClient(reader, streams, protocol)
         try:
             await relay(spdy, duplex)
         finally:

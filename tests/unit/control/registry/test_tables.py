@@ -28,8 +28,8 @@ def test_ages_have_at_most_two_units(seconds: float, text: str) -> None:
 
 
 def columns(kind: str, *, wide: bool) -> list[str]:
-    document = table(REGISTRY.find(kind=kind), [], dt.datetime.now(dt.UTC), wide=wide)
-    return [column["name"].upper() for column in document["columnDefinitions"]]
+    document = table(REGISTRY.find(kind=kind), [], dt.datetime.now(dt.UTC))
+    return [column["name"].upper() for column in document["columnDefinitions"] if wide or not column["priority"]]
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_columns_are_kubectls(kind: str, header: str, more: str | None) -> None:
 
 
 def cells(client: Any, document: Any) -> Any:
-    return table(client.resource(document), [document], client.now, wide=True)["rows"][0]["cells"]
+    return table(client.resource(document), [document], client.now)["rows"][0]["cells"]
 
 
 def test_rows_carry_metadata_the_object_or_nothing(client: Any, config_map: Any) -> None:

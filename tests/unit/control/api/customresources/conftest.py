@@ -16,7 +16,7 @@ from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.ca.identity import AUTHENTICATED, MASTERS, Caller
 from control.registry import REGISTRY
-from control.registry.custom.definitions import condition
+from control.registry.documents import condition
 from control.store.local import LocalStore
 from steersman import AsyncClient
 from steersman.clock import ManualClock, SeededEntropy

@@ -11,7 +11,7 @@ import pytest
 
 from control.api.customresources.controller import DefinitionController
 from control.ca.identity import AUTHENTICATED, MASTERS, Caller
-from control.registry.custom.definitions import condition
+from control.registry.documents import condition
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
 from tests.support.patience import PATIENCE_S

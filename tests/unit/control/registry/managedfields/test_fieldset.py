@@ -50,7 +50,6 @@ def test_sets_of_fields_are_sets_of_paths(left: frozenset[Path], right: frozense
     assert members(fieldset.without(one, two)) == {path for path in left if not below(path, right)}
     assert members(fieldset.within(one, two)) == {path for path in left if below(path, right)}
     assert fieldset.covers(one, two) == (right <= left)
-    assert all(fieldset.has(one, *path) == (path in left) for path in left | right)
 
 
 @given(paths, paths)
