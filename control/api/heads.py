@@ -10,12 +10,16 @@ from steersman.types import View
 
 
 class HeadMetadata(View, frozen=True):
-    name: str = ""
+    name: Any = ""  # always a string after decoding: clients send null together with generateName
     namespace: str | None = None
     # These accept any type, so that an invalid value does not hide the name from the audit log.
     uid: Any = ""
     resource_version: Any = "0"
     labels: Any = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str):
+            msgspec.structs.force_setattr(self, "name", "")
 
 
 class Head(View, frozen=True):
