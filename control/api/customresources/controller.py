@@ -130,33 +130,41 @@ class DefinitionController:
         if CLEANUP not in metadata.get("finalizers", ()):
             return False
         group, plural = document["spec"]["group"], document["spec"]["names"]["plural"]
-        store = self._context.store
-        remaining = await store.range(f"/{group}/{plural}/")
-        for kv in remaining.kvs:
-            object_metadata = registry.decode_stored(kv.value)["metadata"]
-            if "deletionTimestamp" not in object_metadata:
-                await self._delete(group, plural, kv)
-        remaining = await store.range(f"/{group}/{plural}/")
-        if not remaining.kvs:
+        store, prefix = self._context.store, f"/{group}/{plural}/"
+        remaining = 0
+        # A definition with the name of a built-in kind is never served, and that kind's objects are not its own.
+        if prefix not in registry.REGISTRY.by_prefix:
+            for kv in (await store.range(prefix)).kvs:
+                await self._delete(prefix, registry.decode_stored(kv.value))
+            remaining = len((await store.range(prefix)).kvs)
+        if not remaining:
             metadata["finalizers"] = [name for name in metadata["finalizers"] if name != CLEANUP]
             await self._write(document)
             return False
         now = rfc3339(self._context.clock.now())
         before = registry.copy(document)
-        message = f"CustomResource deletion is in progress: {len(remaining.kvs)} objects are left"
+        message = f"CustomResource deletion is in progress: {remaining} objects are left"
+        if not any(version["served"] for version in document["spec"]["versions"]):
+            message += ". To delete them, set `served: true` for one version"
         set_condition(document, "Terminating", "True", "InstanceDeletionInProgress", message, now)
         if document != before:
             await self._write(document, "status")
         return True
 
-    async def _delete(self, group: str, plural: str, kv: KeyValue) -> None:
-        namespace, _, name = kv.key[len(f"/{group}/{plural}/") :].rpartition("/")
-        version = registry.decode_stored(kv.value).get("apiVersion", "")
+    async def _delete(self, prefix: str, stored: Document) -> None:
+        """Delete an object through its own version, which needs no conversion, or else through any served version."""
+        metadata = stored["metadata"]
+        served = [kind for kind in self._context.registry.resources if kind.prefix == prefix]
+        if not served or "deletionTimestamp" in metadata:
+            return
+        kind = next((kind for kind in served if kind.api_version == stored.get("apiVersion")), served[0])
         request = pb.DeleteRequest(
-            type=pb.Type(api_version=str(version), resource=plural), namespace=namespace, name=name
+            type=pb.Type(api_version=kind.api_version, resource=kind.plural),
+            namespace=metadata.get("namespace", ""),
+            name=metadata["name"],
         )
         try:
             await self._handlers.delete(request, self._caller)
         except ApiError as error:
             if error.reason != "NotFound":
-                log.info("%s: %s", at(plural, name), error)
+                log.info("%s: %s", at(kind.plural, request.name), error)

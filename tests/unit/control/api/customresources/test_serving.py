@@ -200,6 +200,38 @@ async def test_deleting_a_definition_deletes_its_objects_first(cluster: CustomRe
     await refused(cluster.client.list(CRON, "default"), "no matches for kind", "NotFound")
 
 
+async def delete_definition(cluster: CustomResourceApi, name: str) -> None:
+    await cluster.client.delete(CRD, name)
+    async with asyncio.timeout(PATIENCE_S):
+        while (await cluster.client.list(CRD, "")).items:
+            await asyncio.sleep(0.01)
+
+
+async def test_deleting_a_definition_deletes_objects_of_a_version_that_is_not_served(
+    cluster: CustomResourceApi,
+) -> None:
+    document = definition(storage=False)
+    document["spec"]["versions"] += definition(name="v1alpha1", served=False)["spec"]["versions"]
+    await cluster.define(document)
+    await cluster.client.create(cron_tab())
+    await delete_definition(cluster, "crontabs.stable.example.com")
+    assert not cluster.context.store.present("/stable.example.com/").kvs
+
+
+async def test_deleting_a_definition_with_the_name_of_a_built_in_kind_keeps_its_objects(
+    cluster: CustomResourceApi,
+) -> None:
+    name, document = "networkpolicies.networking.k8s.io", definition()
+    document["metadata"] = {"name": name, "annotations": {"api-approved.kubernetes.io": "unapproved"}}
+    document["spec"] |= {"group": "networking.k8s.io", "names": {"plural": "networkpolicies", "kind": "NetworkPolicy"}}
+    await cluster.define(document)
+    await cluster.client.create(
+        {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "a"}}
+    )
+    await delete_definition(cluster, name)
+    assert len((await cluster.client.list(name, "default")).items) == 1
+
+
 async def test_a_name_that_is_taken_is_not_accepted(cluster: CustomResourceApi) -> None:
     await cluster.define(definition())
     other = definition()
