@@ -106,10 +106,6 @@ from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
 from steersman.v1 import (
     cluster_pb2,
-    cluster_pb2_grpc,
-    encryption_pb2_grpc,
-    objects_pb2_grpc,
-    scheduling_pb2_grpc,
     simulation_pb2_grpc,
 )
 from steersman.v1 import objects_pb2 as pb
@@ -382,10 +378,10 @@ class Member:
         if self._auditor is not None:
             objects.calls = cluster.calls = encryption.calls = self._calls
         for_users: tuple[Register, ...] = (
-            lambda server: objects_pb2_grpc.add_ObjectsServicer_to_server(objects, server),
-            lambda server: cluster_pb2_grpc.add_ClusterServicer_to_server(cluster, server),
-            lambda server: encryption_pb2_grpc.add_EncryptionServicer_to_server(encryption, server),
-            lambda server: scheduling_pb2_grpc.add_SchedulingServicer_to_server(scheduling, server),
+            objects.add_to,
+            cluster.add_to,
+            encryption.add_to,
+            scheduling.add_to,
             lambda server: simulation_pb2_grpc.add_SimulationServicer_to_server(simulation, server),
         )
         self._grpc = GrpcServer(

@@ -8,11 +8,12 @@ and the client gets an internal error without details.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
+import grpc
 from google.protobuf.message import Message
 
 from control.api.audit.calls import CallLog
@@ -36,6 +37,13 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc, scheduling_pb2_grpc
 
+_REGISTER: Final[Mapping[str, Callable[[Any, grpc.aio.Server], None]]] = {
+    "Objects": objects_pb2_grpc.add_ObjectsServicer_to_server,
+    "Cluster": cluster_pb2_grpc.add_ClusterServicer_to_server,
+    "Encryption": encryption_pb2_grpc.add_EncryptionServicer_to_server,
+    "Scheduling": scheduling_pb2_grpc.add_SchedulingServicer_to_server,
+}
+
 
 class _Servicer:
     """The base class of servicers: authentication, auditing, errors and metrics."""
@@ -47,6 +55,10 @@ class _Servicer:
         self._link = link
         self._callers = callers
         self._clock = clock
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Serve on a gRPC port. Raises AttributeError if a method of the service has no handler."""
+        _REGISTER[self._service](self, server)
 
     def _serve(self, route: Callable[[str, Handler, Message, Any], Awaitable[Any]], **handlers: Handler) -> None:
         """Define unary methods by their gRPC names. `route` is `_unary` to answer here, or `_by_leader`."""
@@ -99,7 +111,7 @@ class _Servicer:
         await refuse(context, problem)
 
 
-class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
+class ObjectsServicer(_Servicer):
     """Serves reads locally, and forwards writes to the leader. Both are subject to `control.api.flowcontrol`."""
 
     flows: FlowControl | None = None
@@ -156,7 +168,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
         return await self._unary("Undo", undo, request, context)
 
 
-class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
+class ClusterServicer(_Servicer):
     """The status and snapshots come from this member's own state; the leader serves everything else."""
 
     def __init__(
@@ -212,7 +224,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
                 yield part
 
 
-class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
+class SchedulingServicer(_Servicer):
     """Forwards scheduling calls to the leader, whose scheduler holds the shared table of reservations."""
 
     def __init__(self, handlers: SchedulingHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
@@ -220,7 +232,7 @@ class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
         self._serve(self._by_leader, Offers=handlers.offers, Bind=handlers.bind)
 
 
-class EncryptionServicer(_Servicer, encryption_pb2_grpc.EncryptionServicer):
+class EncryptionServicer(_Servicer):
     """Forwards the calls about encryption keys to the leader."""
 
     def __init__(self, handlers: EncryptionHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
