@@ -84,9 +84,7 @@ async def relay(client: CommandClient, duplex: Duplex) -> None:
         if output_task.done():
             await client.finish(output_task.result())
     finally:
-        for task in (input_task, output_task):
-            task.cancel()
-        await asyncio.gather(input_task, output_task, return_exceptions=True)
+        await cancel_all(input_task, output_task)
 
 
 async def _relay_input(client: CommandClient, duplex: Duplex) -> None:
@@ -252,6 +250,17 @@ def negotiated(request: web.Request, served: tuple[str, ...]) -> str:
     )
 
 
+async def accept_spdy(
+    request: web.Request, served: tuple[str, ...]
+) -> tuple[str, web.StreamResponse, UpgradedConnection]:
+    """Upgrade a request to SPDY. Return the stream protocol, the response and the connection. Raises ApiError."""
+    if not requests_upgrade(request, "spdy/3.1"):
+        raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
+    protocol = negotiated(request, served)
+    headers = {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
+    return protocol, *await UpgradedConnection.take_over(request, headers)
+
+
 async def _accept_streams(
     session: SpdySession, reader: asyncio.Task[None], expected: set[str]
 ) -> dict[str, SpdyStream]:
@@ -293,12 +302,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
         finally:
             await cancel_all(*background)
         return websocket
-    if not requests_upgrade(request, "spdy/3.1"):
-        raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
-    protocol = negotiated(request, SPDY_PROTOCOLS)
-    response, transport = await UpgradedConnection.take_over(
-        request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
-    )
+    protocol, response, transport = await accept_spdy(request, SPDY_PROTOCOLS)
     session = SpdySession(transport)
     reader = asyncio.create_task(session.run())
     try:

@@ -233,9 +233,7 @@ async def while_open(websocket: web.WebSocketResponse, work: Coroutine[Any, Any,
         await asyncio.wait((work_task, closed), return_when=asyncio.FIRST_COMPLETED)
         return work_task.result() if work_task.done() else None
     finally:
-        for task in (work_task, closed):
-            task.cancel()
-        await asyncio.gather(work_task, closed, return_exceptions=True)
+        await cancel_all(work_task, closed)
 
 
 async def _wait_for_close(websocket: web.WebSocketResponse) -> None:

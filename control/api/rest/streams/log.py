@@ -15,14 +15,22 @@ from aiohttp import WSCloseCode, web
 
 from control.api.rest.query import flag
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, while_open
+from control.registry.fielderrors import ErrorList
 from control.transport.duplex import BROKEN, Duplex, refusal
 from steersman.clock import parse_time
-from steersman.errors import ApiError, Cause, invalid, unavailable
+from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import LogsRequest, StreamFrame
 
 STREAMS: Final = ("All", "Stdout", "Stderr")
 BASE64: Final = "base64.binary.k8s.io"
 PROTOCOLS: Final = ("binary.k8s.io", BASE64)  # WebSocket subprotocols
+
+# The numeric parameters, each with its field of LogsRequest and its minimum.
+NUMBERS: Final = (
+    ("tailLines", "tail_lines", 0),
+    ("sinceSeconds", "since_seconds", 1),
+    ("limitBytes", "limit_bytes", 1),
+)
 
 
 def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsRequest:
@@ -37,8 +45,8 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
         since_time=query.get("sinceTime", ""),
         stream=query.get("stream", ""),
     )
-    causes: list[Cause] = []
-    for name, minimum in (("tailLines", 0), ("sinceSeconds", 1), ("limitBytes", 1)):
+    errors = ErrorList()
+    for name, field, minimum in NUMBERS:
         text = query.get(name, "")
         if not text:
             continue
@@ -50,33 +58,21 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
         number = int(text)
         if number < minimum:
             rule = "must be greater than 0" if minimum else "must be greater than or equal to 0"
-            causes.append(Cause("FieldValueInvalid", f"Invalid value: {number}: {rule}", name))
-            continue
-        match name:
-            case "tailLines":
-                request.tail_lines = number
-            case "sinceSeconds":
-                request.since_seconds = number
-            case _:
-                request.limit_bytes = number
+            errors.invalid(name, number, rule)
+        else:
+            setattr(request, field, number)
     if request.since_time and query.get("sinceSeconds"):
-        message = "Forbidden: at most one of `sinceTime` or `sinceSeconds` may be specified"
-        causes.append(Cause("FieldValueForbidden", message))
+        errors.forbidden("", "at most one of `sinceTime` or `sinceSeconds` may be specified")
     elif request.since_time:
         try:
             parse_time(request.since_time)
         except ValueError:
-            message = f'Invalid value: "{request.since_time}": must be an RFC 3339 time'
-            causes.append(Cause("FieldValueInvalid", message, "sinceTime"))
+            errors.invalid("sinceTime", request.since_time, "must be an RFC 3339 time")
     if request.stream and request.stream not in STREAMS:
-        names = ", ".join(f'"{name}"' for name in STREAMS)
-        message = f'Unsupported value: "{request.stream}": supported values: {names}'
-        causes.append(Cause("FieldValueNotSupported", message, "stream"))
+        errors.unsupported("stream", request.stream, STREAMS)
     elif request.stream not in ("", "All") and request.HasField("tail_lines"):
-        message = "Forbidden: `tailLines` and specific `stream` are mutually exclusive for now"
-        causes.append(Cause("FieldValueForbidden", message))
-    if causes:
-        raise invalid("PodLogOptions", pod, causes)
+        errors.forbidden("", "`tailLines` and specific `stream` are mutually exclusive for now")
+    errors.refuse("PodLogOptions", pod, "")
     return request
 
 

@@ -20,10 +20,9 @@ from typing import Any, Final
 from aiohttp import WSMsgType, web
 
 from control.api.rest.streams.channels import ChannelError, input_frames
-from control.api.rest.streams.command import negotiated
+from control.api.rest.streams.command import accept_spdy
 from control.api.rest.streams.connections import (
     ChannelWriter,
-    UpgradedConnection,
     WebSocketConnection,
     accept_websocket,
     requests_upgrade,
@@ -59,12 +58,7 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
         websocket = await accept_websocket(request, CHANNEL_PROTOCOLS)
         await _serve_channels(websocket, ChannelWriter(request, websocket), ports, dial)
         return websocket
-    if not requests_upgrade(request, "spdy/3.1"):
-        raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
-    protocol = negotiated(request, (SPDY_PROTOCOL,))
-    response, transport = await UpgradedConnection.take_over(
-        request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
-    )
+    _, response, transport = await accept_spdy(request, (SPDY_PROTOCOL,))
     await _serve_spdy(transport, dial)
     return response
 
@@ -222,8 +216,6 @@ async def _serve_channels(
         if reading.done() and isinstance(problem := reading.exception(), ChannelError):
             await websocket.close(code=1002, message=str(problem).encode()[:120])
     finally:
-        for task in (*tasks, reading):
-            task.cancel()
-        await asyncio.gather(*tasks, reading, return_exceptions=True)
+        await cancel_all(*tasks, reading)
         with suppress(ConnectionError):
             await websocket.close()

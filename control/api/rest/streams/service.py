@@ -5,8 +5,9 @@ Any member can serve them, because `connect` reaches the agent through the membe
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, cast
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
+from typing import Any
 
 from aiohttp import web
 
@@ -27,7 +28,7 @@ from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import AttachStart, DialStart, ExecStart, StreamFrame
 
 Connect = Callable[[StreamFrame], Awaitable[Duplex]]
-Stream = Callable[[web.BaseRequest, Target], Awaitable[web.StreamResponse]]
+Stream = Callable[[web.Request, Target], Awaitable[web.StreamResponse]]
 
 
 class Streams:
@@ -53,21 +54,17 @@ class Streams:
             "proxy": self._proxy,
         }
 
-    async def _log(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
+    async def _log(self, request: web.Request, target: Target) -> web.StreamResponse:
         self._require_method(request, ("GET",))
         self._require(target, "get")
-        logs_request = log_request(target.namespace, target.name, cast(web.Request, request).query)
+        logs_request = log_request(target.namespace, target.name, request.query)
         if await self._is_unscheduled(target):
             return web.Response(status=204)  # no log yet, which is not an error
-        duplex = await self._connect(StreamFrame(logs=logs_request))
-        try:
-            async with keepalive(request):
-                return await serve_log(request, duplex)
-        finally:
-            await duplex.close()
+        async with self._opened(request, StreamFrame(logs=logs_request)) as duplex:
+            return await serve_log(request, duplex)
 
-    async def _exec(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        query = cast(web.Request, request).query
+    async def _exec(self, request: web.Request, target: Target) -> web.StreamResponse:
+        query = request.query
         start = ExecStart(
             namespace=target.namespace,
             pod=target.name,
@@ -79,15 +76,15 @@ class Streams:
             raise bad_request("you must specify at least one command for the container")
         return await self._command(request, target, start, StreamFrame(exec=start))
 
-    async def _attach(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        query = cast(web.Request, request).query
+    async def _attach(self, request: web.Request, target: Target) -> web.StreamResponse:
+        query = request.query
         start = AttachStart(
             namespace=target.namespace, pod=target.name, container=query.get("container", ""), **_stream_flags(query)
         )
         return await self._command(request, target, start, StreamFrame(attach=start))
 
     async def _command(
-        self, request: web.BaseRequest, target: Target, start: ExecStart | AttachStart, frame: StreamFrame
+        self, request: web.Request, target: Target, start: ExecStart | AttachStart, frame: StreamFrame
     ) -> web.StreamResponse:
         self._authorize_upgrade(request, target)
         if not (start.stdin or start.stdout or start.stderr):
@@ -95,19 +92,15 @@ class Streams:
         await self._admit(target, options_of(start))
         if start.tty and start.stderr:
             start.stderr = False  # a terminal has one output; Kubernetes' own clients do not ask for both
-        duplex = await self._connect(frame)
-        try:
-            async with keepalive(request):
-                return await serve_command(cast(web.Request, request), start, duplex)
-        finally:
-            await duplex.close()
+        async with self._opened(request, frame) as duplex:
+            return await serve_command(request, start, duplex)
 
-    async def _port_forward(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
+    async def _port_forward(self, request: web.Request, target: Target) -> web.StreamResponse:
         self._authorize_upgrade(request, target)
         pods = self._context.registry.find(kind="Pod")
         if await self._context.store.get(pods.key(target.namespace, target.name)) is None:
             raise ApiError("NotFound", f'pods "{target.name}" not found', kind="pods", name=target.name)
-        ports = cast(web.Request, request).query.getall("ports", [])
+        ports = request.query.getall("ports", [])
         await self._admit(target, {"ports": [int(port) for port in ",".join(ports).split(",") if port.isdecimal()]})
 
         async def dial(port: int) -> Duplex:
@@ -115,15 +108,13 @@ class Streams:
             return await self._connect(StreamFrame(dial=start))
 
         async with keepalive(request):
-            return await serve_port_forward(cast(web.Request, request), dial)
+            return await serve_port_forward(request, dial)
 
-    async def _proxy(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        verb = METHODS.get(request.method)
-        if verb is None:
-            raise ApiError("MethodNotAllowed", "the server does not allow this method on the requested resource")
+    async def _proxy(self, request: web.Request, target: Target) -> web.StreamResponse:
+        self._require_method(request, tuple(METHODS))
         if target.resource.plural == "nodes":
             return await self._page(request, target)
-        self._require(target, verb)
+        self._require(target, METHODS[request.method])
         path = proxied_path(request.raw_path)
         await self._admit(target, {"path": path})
 
@@ -134,22 +125,27 @@ class Streams:
         proxy = ProxySubresource(self._client, dial, self._context.entropy)
         match target.resource.plural:
             case "pods":
-                return await proxy.to_pod(cast(web.Request, request), target.namespace, target.name, path)
+                return await proxy.to_pod(request, target.namespace, target.name, path)
             case "services":
-                return await proxy.to_service(cast(web.Request, request), target.namespace, target.name, path)
+                return await proxy.to_service(request, target.namespace, target.name, path)
         raise unknown_path()
 
-    async def _page(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
+    async def _page(self, request: web.Request, target: Target) -> web.StreamResponse:
         """Serve nodes/proxy: fetch an HTTP page from the node's agent."""
         path, _, query = request.raw_path.partition("?")
         start = page_start(target, node_path(path), query)
         require_page(self._context, target, start)
         self._require_method(request, ("GET", "HEAD"))
         await self._admit(target, {"path": node_path(path)})
-        duplex = await self._connect(StreamFrame(page=start))
+        async with self._opened(request, StreamFrame(page=start)) as duplex:
+            return await serve_page(request, duplex)
+
+    @asynccontextmanager
+    async def _opened(self, request: web.Request, start: StreamFrame) -> AsyncIterator[Duplex]:
+        duplex = await self._connect(start)
         try:
             async with keepalive(request):
-                return await serve_page(request, duplex)
+                yield duplex
         finally:
             await duplex.close()
 
@@ -158,12 +154,12 @@ class Streams:
         stored = await self._context.store.get(target.resource.key(target.namespace, target.name))
         return stored is not None and not registry.decode_stored(stored.value)["spec"].get("nodeName")
 
-    def _authorize_upgrade(self, request: web.BaseRequest, target: Target) -> None:
+    def _authorize_upgrade(self, request: web.Request, target: Target) -> None:
         """Check the method and the permission. The verb is `create` even for GET, which WebSocket clients must use."""
         self._require_method(request, ("GET", "POST"))
         self._require(target, "create")
 
-    def _require_method(self, request: web.BaseRequest, methods: tuple[str, ...]) -> None:
+    def _require_method(self, request: web.Request, methods: tuple[str, ...]) -> None:
         if request.method not in methods:
             raise ApiError("MethodNotAllowed", "the server does not allow this method on the requested resource")
 
