@@ -28,12 +28,7 @@ async def audited_batch(
         response = await write(batch)
     except BaseException as error:  # the writes may still have been committed
         for entry in entries.values():
-            if isinstance(error, ApiError):
-                entry.finish(error)
-            elif isinstance(error, Exception):
-                entry.panic()
-            else:
-                entry.complete(499)
+            entry.fail(error)
         raise
     for position, entry in entries.items():
         result = response.results[position]

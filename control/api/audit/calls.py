@@ -6,7 +6,6 @@ entry for each write in it, all with the same audit ID.
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import aclosing
@@ -45,17 +44,9 @@ class CallLog:
             return await handle()
         try:
             response = await handle()
-        except ApiError as error:
+        except BaseException as error:
             for entry in entries:
-                entry.complete(error.code, reason=error.reason, message=error.message)
-            raise
-        except asyncio.CancelledError:
-            for entry in entries:
-                entry.complete(499)
-            raise
-        except Exception:
-            for entry in entries:
-                entry.panic()
+                entry.fail(error)
             raise
         self._complete(entries, method, request, response)
         return response
@@ -89,7 +80,7 @@ class CallLog:
         if refusal is None:
             entry.started(SWITCHING)
         else:
-            entry.complete(refusal.code, reason=refusal.reason, message=refusal.message)
+            entry.fail(refusal)
 
     def unauthenticated(self, context: Any, error: ApiError) -> None:
         """Log a call whose credentials are invalid or revoked. As in REST, it has no user and names no object."""

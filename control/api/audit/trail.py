@@ -196,6 +196,15 @@ class Entry:
                 self.annotations[DECISION] = "forbid"
             self.complete(error.code, reason=error.reason, message=error.message)
 
+    def fail(self, error: BaseException) -> None:
+        """Record that the request was refused, hit an internal error, or was cancelled."""
+        if isinstance(error, ApiError):
+            self.complete(error.code, reason=error.reason, message=error.message)
+        elif isinstance(error, Exception):
+            self.panic()
+        else:
+            self.complete(499)
+
     def panic(self) -> None:
         """Record an internal error."""
         status = {"metadata": {}, "status": "Failure", "reason": "InternalError", "code": 500}

@@ -81,27 +81,36 @@ class _Services:
         """Do nothing: methods are found by their service's name."""
 
 
-class GrpcServer:
+class _Server:
+    def __init__(self, options: Sequence[tuple[str, int]], registrations: Sequence[Register]) -> None:
+        self._server = grpc.aio.server(options=options)
+        self._services: Any = _Services(self._server)
+        for register in registrations:
+            register(self._services)
+
+    async def start(self) -> None:
+        """Serve."""
+        await self._server.start()
+
+    async def stop(self, grace_s: float) -> None:
+        """Refuse new calls, wait up to `grace_s` for running calls, and then cancel them."""
+        await self._server.stop(grace_s)
+
+
+class GrpcServer(_Server):
     """One gRPC port."""
 
     def __init__(
         self, address: str, pki: PkiFolder, registrations: Sequence[Register], *, client_certificates: bool = True
     ) -> None:
-        self._server = grpc.aio.server(options=OPTIONS if client_certificates else BOOTSTRAP_OPTIONS)
-        services: Any = _Services(self._server)
-        for register in registrations:
-            register(services)
+        super().__init__(OPTIONS if client_certificates else BOOTSTRAP_OPTIONS, registrations)
         self.health: health_aio.HealthServicer | None = None
         if client_certificates:
             self.health = health_aio.HealthServicer()
-            health_pb2_grpc.add_HealthServicer_to_server(self.health, services)
+            health_pb2_grpc.add_HealthServicer_to_server(self.health, self._services)
             names = (*SERVICES, health_pb2.DESCRIPTOR.services_by_name["Health"].full_name, reflection.SERVICE_NAME)
-            reflection.enable_server_reflection(names, services)
+            reflection.enable_server_reflection(names, self._services)
         self.port = _listen(self._server, address, _credentials(pki, client_certificates=client_certificates))
-
-    async def start(self) -> None:
-        """Serve."""
-        await self._server.start()
 
     async def serving(self, serves: bool) -> None:
         """Set the status that health checks report."""
@@ -110,31 +119,16 @@ class GrpcServer:
             for name in ("", *SERVICES):
                 await self.health.set(name, state)
 
-    async def stop(self, grace_s: float) -> None:
-        """Refuse new calls, wait up to `grace_s` for running calls, and then cancel them."""
-        await self._server.stop(grace_s)
 
-
-class BridgedServer:
+class BridgedServer(_Server):
     """The users' services on a Unix socket, for the clients that `control.api.rest.grpc_bridge` passes on."""
 
     def __init__(self, address: str, registrations: Sequence[Register]) -> None:
-        self._server = grpc.aio.server(options=OPTIONS)
-        services: Any = _Services(self._server)
-        for register in registrations:
-            register(services)
+        super().__init__(OPTIONS, registrations)
         try:
             self._server.add_insecure_port(address)
         except RuntimeError as error:
             raise ListenError(f"cannot listen on {address}: {_listen_problem(error)}") from None
-
-    async def start(self) -> None:
-        """Serve."""
-        await self._server.start()
-
-    async def stop(self, grace_s: float) -> None:
-        """Stop as `GrpcServer.stop` does."""
-        await self._server.stop(grace_s)
 
 
 def _listen(server: grpc.aio.Server, address: str, credentials: grpc.ServerCredentials) -> int:

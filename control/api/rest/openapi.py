@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -234,56 +234,34 @@ def _patch_types(resource: Resource) -> tuple[str, ...]:
 def _paths(kinds: Iterable[Resource], definitions: Definitions, *, v3: bool) -> dict[str, Document]:
     paths: dict[str, Document] = {}
     for resource in kinds:
-        base = f"/{path_of(resource)}"
-        verbs = set(resource.verbs)
-        collection = f"{base}/namespaces/{{namespace}}" if resource.namespaced else base
-        item = f"{collection}/{resource.plural}/{{name}}"
-        if resource.namespaced and "list" in verbs:
-            _add_path(paths, f"{base}/{resource.plural}", resource, ("list",), definitions, v3=v3, all_namespaces=True)
-        _add_path(
-            paths,
-            f"{collection}/{resource.plural}",
-            resource,
-            [verb for verb in ("list", "create", "deletecollection") if verb in verbs],
-            definitions,
-            v3=v3,
-        )
-        _add_path(
-            paths,
-            item,
-            resource,
-            [verb for verb in ("get", "update", "patch", "delete") if verb in verbs],
-            definitions,
-            v3=v3,
-        )
-        for name in resource.subresources:
-            subresource_verbs = [verb for verb in SUBRESOURCE_VERBS.get(name, ("get",)) if verb in METHODS]
-            _add_path(paths, f"{item}/{name}", resource, subresource_verbs, definitions, v3=v3, subresource=name)
+        for path, verbs, subresource in _routes(resource):
+            all_namespaces = resource.namespaced and "{namespace}" not in path
+            operations: Document = {
+                METHODS[verb]: _operation(
+                    resource, verb, definitions, v3=v3, subresource=subresource, all_namespaces=all_namespaces
+                )
+                for verb in verbs
+                if subresource or verb in resource.verbs
+            }
+            if not operations:
+                continue
+            if path_parameters := [name for name in ("namespace", "name") if f"{{{name}}}" in path]:
+                operations["parameters"] = [_parameter(name, "string", "", "path", v3=v3) for name in path_parameters]
+            paths[path] = operations
     return dict(sorted(paths.items()))
 
 
-def _add_path(
-    paths: dict[str, Document],
-    path: str,
-    resource: Resource,
-    verbs: Iterable[str],
-    definitions: Definitions,
-    *,
-    v3: bool,
-    subresource: str = "",
-    all_namespaces: bool = False,
-) -> None:
-    operations: Document = {}
-    for verb in verbs:
-        operations[METHODS[verb]] = _operation(
-            resource, verb, definitions, v3=v3, subresource=subresource, all_namespaces=all_namespaces
-        )
-    if not operations:
-        return
-    path_parameters = [name for name in ("namespace", "name") if f"{{{name}}}" in path]
-    if path_parameters:
-        operations["parameters"] = [_parameter(name, "string", "", "path", v3=v3) for name in path_parameters]
-    paths[path] = operations
+def _routes(resource: Resource) -> Iterator[tuple[str, Iterable[str], str]]:
+    """Yield each path of a kind, with the verbs that it can have and its subresource."""
+    base = f"/{path_of(resource)}"
+    if resource.namespaced:
+        yield f"{base}/{resource.plural}", ("list",), ""
+        base += "/namespaces/{namespace}"
+    yield f"{base}/{resource.plural}", ("list", "create", "deletecollection"), ""
+    item = f"{base}/{resource.plural}/{{name}}"
+    yield item, ("get", "update", "patch", "delete"), ""
+    for name in resource.subresources:
+        yield f"{item}/{name}", SUBRESOURCE_VERBS.get(name, ("get",)), name
 
 
 def _operation(
