@@ -29,7 +29,7 @@ from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
-from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
+from control.api.writes.parameters import BATCH_LIMIT, DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
 from control.api.writes.patches import Patch, ServerSideApply
 from control.api.writes.plans import Apply, Create, Update
 from control.ca.identity import Caller
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     from control.api.reads.reasons import ReasonReader
     from control.api.writes import undo_writer
 
-BATCH_LIMIT = 1_000  # writes in one batch: limits it to about 3 MiB of log, and bounds its time in the event loop
 CHUNK = 200  # how many deletions of a collection are committed together
 
 

@@ -376,7 +376,7 @@ class Member:
         )
         simulation = SimulationServicer(self.handlers.simulations, self._reports, callers, self._calls)
         if self._auditor is not None:
-            objects.calls = cluster.calls = encryption.calls = self._calls
+            objects.calls = cluster.calls = encryption.calls = scheduling.calls = self._calls
         for_users: tuple[Register, ...] = (
             objects.add_to,
             cluster.add_to,

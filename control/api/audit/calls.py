@@ -123,8 +123,11 @@ class CallLog:
                 else:
                     entry.complete(_status_code(entry, result.response), result.response.object.json)
             return
-        for entry in entries:
-            entry.complete(_status_code(entry, response), _response_body(entry, method, response))
+        for entry, position in entries.items():
+            if method == "Bind" and response.refused[position]:
+                entry.fail(ApiError("Conflict", response.refused[position]))
+            else:
+                entry.complete(_status_code(entry, response), _response_body(entry, method, response))
 
 
 def _status_code(entry: Entry, response: Any) -> int:

@@ -16,10 +16,12 @@ from google.protobuf.message_factory import GetMessageClass
 
 from control.api.audit.policy import Attributes
 from control.api.heads import head_of
+from control.api.writes.parameters import BATCH_LIMIT
 from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman.v1 import scheduling_pb2
 
 # The verb and resource of each method. The resources belong to the API group "cluster".
 SERVICES: Final[Mapping[str, tuple[str, str]]] = {
@@ -81,6 +83,13 @@ def attributes_of(
                 yield from attributes_of(
                     _METHOD_OF[operation], getattr(write, operation), caller, registry, **client_attributes
                 )
+        return
+    if isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.BindRequest):
+        pods = Attributes(caller, "list", f"/steersman.v1.Scheduling/{method}", "", "v1", "pods", **client_attributes)
+        if isinstance(request, scheduling_pb2.OffersRequest):
+            yield pods, b""
+        for pod in getattr(request, "placements", ())[:BATCH_LIMIT]:  # a longer request is refused
+            yield replace(pods, verb="create", subresource="binding", namespace=pod.namespace, name=pod.name), b""
         return
     if method in SERVICES:
         verb, resource = SERVICES[method]

@@ -24,6 +24,7 @@ from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
 from tests.support.copies import quick_steer
 from tests.support.kubeconfig import write_kubeconfig
+from tests.support.objects import pod
 from tests.support.patience import PATIENCE_S, wait_until
 
 POLICY = """
@@ -222,6 +223,19 @@ async def test_the_audit_log_covers_both_interfaces(plane):
     assert (created["requestObject"]["data"], created["responseObject"]["data"]) == ({"a": "b"}, {"a": "b"})
     assert hidden["level"] == "Metadata"
     assert "hunter2" not in plane.audit.read_text()
+
+
+async def test_the_audit_log_shows_the_calls_of_other_schedulers(plane):
+    async with plane.client("admin") as client:
+        await client.create(pod("batch", schedulerName="mine"))
+        (pending,) = (await client.offers("mine")).pods
+        await client.bind([(pending.pod, "nowhere")])
+    path = "/steersman.v1.Scheduling/"
+    wait_until(lambda: plane.logged(requestURI=f"{path}Bind"))
+    entry = plane.logged(requestURI=f"{path}Bind", verb="create")[-1]
+    assert (entry["objectRef"]["name"], entry["objectRef"]["subresource"]) == ("batch", "binding")
+    assert entry["responseStatus"]["message"] == "node nowhere does not exist"
+    assert plane.logged(requestURI=f"{path}Offers", verb="list")
 
 
 async def test_the_audit_log_shows_what_undo_history_and_simulations_access(plane):
