@@ -178,6 +178,7 @@ def fill_and_back_up(lab: Lab) -> tuple[str, int]:
         f"create table orders as select id, md5(random()::text) body from generate_series(1, {ROWS}) id; "
         "create table ledger (id serial); create table accounts as select id, 0 balance from generate_series(1, 2) id",
     )
+    sql(lab, "vacuum freeze analyze")  # or autovacuum may rewrite every page between the two backups
     first = backup(lab, "create")
     transfers = int(sql(lab, "select count(*) from ledger"))
     second = backup(lab, "create")
