@@ -151,7 +151,14 @@ class Hooks:
                 self.warnings.append(failure)
 
     async def after(self) -> None:
-        """Run the post-backup hooks that have not finished yet."""
+        """Run the post-backup hooks that have not finished yet. They may release locks, so a cancellation waits."""
+        running = asyncio.create_task(self._run_due())
+        try:
+            await asyncio.shield(running)
+        finally:
+            await running
+
+    async def _run_due(self) -> None:
         while self._due:
             if failure := await _failure(self._client, self._due[-1], self._budget):
                 (self.errors if self._due[-1].required else self.warnings).append(failure)

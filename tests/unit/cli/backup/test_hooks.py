@@ -59,6 +59,26 @@ async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.
     assert (run.call_count, hooks.errors) == (3, [])
 
 
+async def test_post_hooks_finish_when_the_backup_is_cancelled_meanwhile(monkeypatch: pytest.MonkeyPatch) -> None:
+    released = []
+
+    async def run(_client: Any, hook: Hook) -> streams.Completed:
+        if hook.command == ["release"]:
+            if not released:
+                backup.cancel()
+            await asyncio.sleep(0)
+            released.append(hook.pod.name)
+        return streams.Completed(0, b"", b"")
+
+    monkeypatch.setattr("steersman_cli.backup.hooks._execute", run)
+    hooks = Hooks(None, [hooked_pod("a", "lock"), hooked_pod("b", "lock")], Budget())
+    await hooks.before()
+    backup = asyncio.create_task(hooks.after())
+    with pytest.raises(asyncio.CancelledError):
+        await backup
+    assert released == ["b", "a"]
+
+
 @pytest.mark.parametrize(
     "invalid",
     [
