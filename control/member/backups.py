@@ -115,7 +115,8 @@ class ScheduledSnapshots:
 
     def _prepare_directory(self) -> None:
         self._directory.mkdir(mode=0o700, exist_ok=True)
-        for partial in self._directory.glob("*.snapshot.partial"):
+        # A killed member leaves the temporary file of `open_atomically`. Earlier versions named it "*.partial".
+        for partial in (*self._directory.glob(".*.snapshot.new"), *self._directory.glob("*.snapshot.partial")):
             partial.unlink()
         needed = RESERVE + max((file.path.stat().st_size for file in snapshot_files(self._directory)), default=0)
         if (free := shutil.disk_usage(self._directory).free) < needed:
