@@ -60,9 +60,6 @@ class Published:
     def get(self, namespace: str, name: str) -> Document | None:
         return self.documents.get(f"{namespace}/{name}" if namespace else name)
 
-    def list(self) -> list[Document]:
-        return [*self.documents.values()]
-
     def subscribe(self, changed: Changed) -> None:
         self._subscribers.append(changed)
 

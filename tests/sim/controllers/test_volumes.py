@@ -6,13 +6,15 @@ import asyncio
 from typing import Any
 from unittest.mock import Mock
 
+import pytest
+
 from control.sessions.documents import VolumeDocument
 from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 from steersman_cli.volumes import listing, recovery
-from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, name_on_node
+from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, SELECTED_NODE, name_on_node
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 BACKOFF_S = 12.0  # longer than a refused pod waits
@@ -228,3 +230,13 @@ async def test_an_outdated_or_foreign_report_is_dropped(world: Any) -> None:
         await world.fixpoint()
         assert [entry.status for entry in await listed(world)] == [status]
     writing.cancel()
+
+
+@pytest.mark.parametrize("provisioner", [PROVISIONER, "kubernetes.io/no-provisioner"])
+async def test_a_claim_whose_selected_node_cannot_serve_it_is_scheduled_again(world: Any, provisioner: str) -> None:
+    selected = claim()
+    selected["metadata"]["annotations"] = {SELECTED_NODE: "gone"}
+    await world.apply(storage_class(provisioner=provisioner))
+    await world.client.create(selected)
+    await world.fixpoint()
+    assert SELECTED_NODE not in (await world.client.get("pvc", "data"))["metadata"].get("annotations", {})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -226,3 +227,15 @@ async def test_a_stateful_set_creates_no_pod_while_a_quota_refuses_one_of_its_cl
     refusals = [event["message"] for event in await world.client.list("events") if event["reason"] == "FailedCreate"]
     assert any("log-db-0" in message and "exceeded quota" in message for message in refusals)
     assert await pods_with_quota(2) == ["db-0"]
+
+
+async def test_a_failed_binding_is_retried_and_keeps_no_capacity(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    await nodes(world, 1)
+    scheduler = world.controllers.scheduler
+    with monkeypatch.context() as patch:
+        patch.setattr(scheduler._client, "batch", AsyncMock(side_effect=ApiError("ServiceUnavailable", "no leader")))
+        await world.apply(workload("StatefulSet", "db", replicas=1))
+        await world.fixpoint()
+        assert (len(world.pods()), world.ready(), scheduler.nodes.pods) == (1, [], {})
+    await world.advance(3)
+    assert [pod.name for pod in world.ready()] == ["db-0"]

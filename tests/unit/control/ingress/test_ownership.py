@@ -13,9 +13,10 @@ from control.admission.chain import CREATE, Request, View
 from control.ingress import assembly, ingresses, reports
 from control.ingress.claims import SHARE_WITH
 from control.ingress.gateway.translation import Translator
-from control.ingress.ownership import RESERVED_HOSTS, Ownership
+from control.ingress.ownership import RESERVED_HOSTS, Ownership, reservations
 from control.ingress.rules import covering
 from control.registry import REGISTRY
+from steersman.types import Namespace
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import Chain
 from tests.unit.control.ingress.asking import choose, ingress, rule
@@ -299,3 +300,23 @@ def test_the_newer_of_two_equal_routes_in_a_namespace_is_reported():
     (report,) = reports._duplicates([(obj, ingresses.translate(obj)) for obj in (newer, older, elsewhere)])
     assert report.obj is newer
     assert report.message.endswith("is not served: Ingress older already defines it")
+
+
+def test_overlaps_from_before_the_upgrade_stay_served_and_new_ones_do_not():
+    shared = Shared()
+    shared.put("a", "shop.example/api")
+    shared.put("b", "shop.example/")
+    shared.seniority = None
+    shared.decide()
+    [conflict] = shared.ownership.conflicts
+    assert "predate the upgrade" in conflict.for_claimant()
+    shared.put("c", "shop.example/login")
+    assert [shared.ask(f"shop.example/{path}") for path in ("api", "login")] == ["a", "b"]
+
+
+def test_namespaces_reserve_the_valid_hosts_of_their_annotation():
+    namespaces = [
+        Namespace.from_dict({"metadata": {"name": name, "annotations": {RESERVED_HOSTS: hosts}}})
+        for name, hosts in (("a", "Shop.example, *.a.example"), ("b", "shop.example https://b.example"))
+    ]
+    assert reservations(namespaces) == {"shop.example": {"a", "b"}, "*.a.example": {"a"}}

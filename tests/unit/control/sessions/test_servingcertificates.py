@@ -36,3 +36,8 @@ def test_only_a_control_host_gets_an_address_of_the_api() -> None:
         serving_names(node("node-1", "10.0.0.11"), "10.0.0.11", API_NAMES)
     control_host = node("control-1", "10.0.0.11", CONTROL_PLANE_LABEL)
     assert serving_names(control_host, "127.0.0.1", API_NAMES) == ["10.0.0.11", "control-1"]
+
+
+def test_a_node_without_an_address_gets_no_certificate() -> None:
+    with pytest.raises(ApiError, match="has not reported its address"):
+        serving_names(node("control-1", "", CONTROL_PLANE_LABEL), "10.0.0.11", API_NAMES)

@@ -194,3 +194,14 @@ def test_an_approval_by_a_slow_clock_does_not_expire_the_request() -> None:
     approval = {"type": "Approved", "status": "True", "lastUpdateTime": "2020-01-01T00:00:00Z"}
     document = {"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"conditions": [approval]}}
     assert _remaining_s(CertificateSigningRequest.from_dict(document), parse_time("2026-01-01T02:00:00Z")) > 0
+
+
+@pytest.mark.parametrize("is_readable", [True, False])
+async def test_an_approved_request_that_breaks_its_signers_rules_is_not_signed(is_readable: bool) -> None:
+    encoded = base64.b64encode(csr("admin", "system:masters") if is_readable else b"text").decode()
+    spec = {"request": encoded, "signerName": KUBELET_CLIENT, "usages": [*SIGNING, "client auth"]}
+    approved = CertificateSigningRequest.from_dict({"spec": spec, "status": {"conditions": [{"type": "Approved"}]}})
+    options = Mock()
+    view = await CertificateController(Mock(cache=lambda _: Cache(approved)), options).observe("r", None)
+    assert ("organization is not" if is_readable else "unable to parse") in view.problem
+    options.sign.assert_not_called()

@@ -127,3 +127,19 @@ def test_a_pod_whose_volume_turned_read_only_is_not_blamed_or_called_healthy(con
     )
     answer = world.why("Pod", "db")
     assert (answer.state, "data is not writable. The file system had errors" in answer.cause) == ("wrong", True)
+
+
+@pytest.mark.parametrize(
+    ("phase", "text"),
+    [
+        ("Released", "its claim default/data was deleted and its reclaim policy is Retain"),
+        ("Bound", "is bound to claim default/data"),
+        ("Failed", "could not be reclaimed"),
+    ],
+)
+def test_a_volume_explains_its_phase(phase: str, text: str) -> None:
+    world = Scene()
+    spec = {"claimRef": {"namespace": "default", "name": "data"}, "persistentVolumeReclaimPolicy": "Retain"}
+    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}
+    world.put(volume | {"spec": spec, "status": {"phase": phase}})
+    assert text in world.why("PersistentVolume", "disk", "").answer

@@ -204,3 +204,20 @@ def test_a_change_of_many_fields_is_not_blamed_on_an_earlier_one() -> None:
     metadata = {"labels": {"a": "b"}, "annotations": {"a": "b"}}
     world.change("Deployment", "web", "user:bob", metadata=metadata, spec=spec("nginx", 0))
     assert world.why("Deployment", "web").findings[0].text.startswith("bob changed")
+
+
+@pytest.mark.parametrize(
+    ("strategy", "cause"),
+    [({"type": "OnDelete"}, "is OnDelete"), ({"rollingUpdate": {"partition": 1}}, "has the partition 1")],
+)
+def test_a_stateful_set_says_why_it_keeps_an_old_template(strategy: dict[str, object], cause: str) -> None:
+    world, metadata = Scene(), {"name": "web", "uid": "set"}
+    world.put(node())
+    body = {
+        "spec": spec(replicas=1) | {"updateStrategy": strategy},
+        "status": {"readyReplicas": 1, "updateRevision": "new"},
+    }
+    world.put({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, **body})
+    labels, owner = WEB | {"controller-revision-hash": "old"}, OWNER | metadata | {"kind": "StatefulSet"}
+    world.put(pod("web-0", {"state": {"running": {}}}, ready=True, labels=labels, owner=owner))
+    assert f"at the old template because its updateStrategy {cause}" in world.why("StatefulSet", "web").answer
