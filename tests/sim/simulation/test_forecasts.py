@@ -189,3 +189,20 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     fork.close()
     loop.close()
     assert normalized(predicting) == normalized(truth), f"seed {seed}: {what}"
+
+
+async def test_a_webhook_is_assumed_to_allow_and_the_assumption_is_reported() -> None:
+    cluster = SimulatedCluster()
+    hook = {
+        "name": "check.example.com",
+        "clientConfig": {"url": "https://127.0.0.1:1/check"},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["namespaces"], "operations": ["CREATE"]}],
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    await cluster.client.create({**kind, "metadata": {"name": "check"}, "webhooks": [hook]})
+    await cluster.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}})
+    (assumption,) = cluster.assumptions
+    assert "/check allows every request" in assumption
+    await cluster.stop()

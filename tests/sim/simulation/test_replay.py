@@ -13,7 +13,7 @@ from control.api.reports import Reports
 from control.api.simulations import Settings
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
-from control.simulation.replay import Replay
+from control.simulation.replay import Replay, main
 from steersman.clock import ManualClock
 
 PASSWORD = base64.b64encode(b"correct-horse").decode()
@@ -50,7 +50,9 @@ async def eventful(clock: ManualClock, file: Path) -> None:
     await cluster.stop()
 
 
-def test_decisions_of_a_report_are_made_again_and_come_out_the_same(tmp_path: Path) -> None:
+def test_decisions_of_a_report_are_made_again_and_come_out_the_same(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     clock, file = ManualClock(), tmp_path / "report.gz"
     loop = SimulatedLoop(clock)
     loop.run_until_complete(eventful(clock, file))
@@ -67,6 +69,9 @@ def test_decisions_of_a_report_are_made_again_and_come_out_the_same(tmp_path: Pa
     assert '"bind"' in transcripts[0]
     file.write_bytes(gzip.decompress(file.read_bytes()))  # as the error for a report that expands too much advises
     assert Replay(file).revision == replay.revision
+    monkeypatch.setattr("sys.argv", ["replay", str(file), "text", "0"])
+    main()
+    assert f"reproduced {len(replay.written)} of the {len(replay.written)} writes" in capsys.readouterr().out
 
 
 def test_a_report_that_expands_too_much_is_refused(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from control.ingress import assembly, ingresses, reports
 from control.ingress.claims import SHARE_WITH
 from control.ingress.gateway.translation import Translator
 from control.ingress.ownership import RESERVED_HOSTS, Ownership, reservations
-from control.ingress.rules import covering
+from control.ingress.rules import covering, named_by_route
 from control.registry import REGISTRY
 from steersman.types import Namespace
 from steersman.types.ingress import Ingress
@@ -320,3 +320,10 @@ def test_namespaces_reserve_the_valid_hosts_of_their_annotation():
         for name, hosts in (("a", "Shop.example, *.a.example"), ("b", "shop.example https://b.example"))
     ]
     assert reservations(namespaces) == {"shop.example": {"a", "b"}, "*.a.example": {"a"}}
+
+
+@pytest.mark.parametrize(("secret", "sent"), [("ca", [("Secret", "default/ca")] * 2), ("other/ca", [])])
+def test_the_proxies_get_a_backends_secret_only_from_its_own_namespace(secret, sent):
+    obj = ingress(rule("/"), backend_protocol="HTTPS", proxy_ssl_verify="on", proxy_ssl_secret=secret)
+    [route] = ingresses.translate(replace(obj, metadata=replace(obj.metadata, namespace="default"))).routes
+    assert list(named_by_route(route.rule.route)) == sent

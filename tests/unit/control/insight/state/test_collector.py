@@ -195,3 +195,15 @@ def test_no_name_is_exported_by_two_kinds() -> None:
     names = [family.name for described in collector.ALL_KINDS for family in described.families]
     assert len(names) == len(set(names))
     assert len(names) > 150
+
+
+async def test_limit_ranges_and_signing_requests_have_series() -> None:
+    metadata = {"name": "x", "namespace": "default"}
+    limits = {"metadata": metadata, "spec": {"limits": [{"type": "Pod", "max": {"cpu": "500m"}}]}}
+    request = {"metadata": metadata, "spec": {"signerName": "s"}, "status": {"conditions": [{"type": "Denied"}]}}
+    series = await Store(LimitRange=[limits], CertificateSigningRequest=[request]).series()
+    labels = {"namespace": "default", "limitrange": "x", "resource": "cpu", "type": "Pod", "constraint": "max"}
+    assert series[at("kube_limitrange", **labels)] == 0.5
+    for condition, value in (("approved", 0), ("denied", 1)):
+        labels = {"certificatesigningrequest": "x", "signer_name": "s", "condition": condition}
+        assert series[at("kube_certificatesigningrequest_condition", **labels)] == value
