@@ -51,7 +51,7 @@ class AccessReviews(Virtual):
             errors.invalid(
                 "spec.nonResourceAttributes", path, "cannot be specified in combination with resourceAttributes"
             )
-        elif attributes is None and (path is None or self._local):
+        elif attributes is None and path is None:
             errors.invalid(
                 "spec.resourceAttributes",
                 attributes,
