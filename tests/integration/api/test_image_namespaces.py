@@ -206,3 +206,8 @@ def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclare
         return send(three, "alice", "PATCH", location, "x" * 35_000)[0]
 
     assert [upload_without_end() for _ in range(3)] == [202, 202, 413]
+
+
+def test_not_even_an_administrator_may_use_the_members_endpoints(control):
+    for method, path in (("GET", f"/v2/_contents/sha256:{'0' * 64}"), ("POST", "/v2/_copies")):
+        assert send(control, "admin", method, path)[0] == 403

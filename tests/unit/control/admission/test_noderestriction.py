@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.admission import CREATE, DELETE, UPDATE, Config, Request, View, validate
+from control.admission import CREATE, DELETE, UPDATE, Config, Request, View, noderestriction, validate
 from control.admission import admit as admit_all
 from control.admission.noderestriction import admit
 from control.ca.identity import Caller
@@ -167,3 +167,22 @@ def test_a_node_cannot_have_the_garbage_collector_delete_it() -> None:
     owned = node()
     owned["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "1"}]
     assert "ownerReferences" in str(admit(write_of("Node", UPDATE, owned, node()), VIEW))
+
+
+@pytest.mark.parametrize(
+    ("request_", "message"),
+    [
+        (write_of("CSINode", CREATE, node("n2")), "CSINode with the same name"),
+        (write_of("PersistentVolumeClaim", UPDATE, POD, POD), "may only update PVC status"),
+        (write_of("Node", UPDATE, node(configSource={}), node()), "configSource"),
+        (write_of("Pod", UPDATE, POD | {"status": {"resourceClaimStatuses": [{}]}}, POD, "status"), "resource claim"),
+        (
+            write_of(
+                "Pod", CREATE, mirror(volumes=[{"name": "v", "projected": {"sources": [{"serviceAccountToken": {}}]}}])
+            ),
+            "reference service account tokens",
+        ),
+    ],
+)
+def test_an_agent_cannot_claim_storage_devices_or_credentials(request_: Request, message: str) -> None:
+    assert message in str(noderestriction.admit(request_, VIEW))

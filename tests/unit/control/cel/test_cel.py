@@ -183,3 +183,42 @@ def test_a_program_lists_the_variables_it_uses() -> None:
     program = compile_expression("self.list.all(oldSelf, oldSelf > 0)", {"self": OBJECT, "oldSelf": OBJECT})
     assert program.names == {"self"}
     assert compile_expression("self == oldSelf", {"self": OBJECT, "oldSelf": OBJECT}).names == {"self", "oldSelf"}
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "uint('7') == 7u && bool('true') && !bool('0')",
+        "string(1.5) == '1.5' && string(b'abc') == 'abc'",
+        "string(timestamp('2026-01-02T03:04:05+01:00') - timestamp('2026-01-02T02:04:00Z')) == '5s'",
+        "string(timestamp(86400)) == '1970-01-02T00:00:00Z'",
+        "timestamp('2026-01-02T03:00:00Z').getHours('-02:30') == 0",
+        "timestamp('2026-07-02T03:00:00Z').getHours('Europe/Berlin') == 5",
+        "[1, 2, 2, 3].lastIndexOf(2) == 2 && [1].lastIndexOf(2) == -1",
+        "[1, 2, 3, 4].slice(1, 3) == [2, 3]",
+        "'hello'.charAt(4) == 'o' && 'hello'.charAt(5) == ''",
+        "'hello mellow'.indexOf('ello', 2) == 7 && 'hello'.indexOf('j') == -1",
+        "'hello mellow'.lastIndexOf('ello') == 7 && 'hello mellow'.lastIndexOf('ello', 6) == 1",
+        "'TacoCÆt'.lowerAscii() == 'tacocÆt'",
+        "strings.quote('a') == '\"a\"'",
+        "(dyn(true) ? 1 : 2) == 1",
+    ],
+)
+def test_conversions_and_extension_functions(source: str) -> None:
+    assert run(source) is True
+
+
+@pytest.mark.parametrize(
+    ("name", "valid", "invalid"),
+    [
+        ("qualifiedName", "example.com/Name", "a/b/c"),
+        ("labelValue", "", "-a"),
+        ("uri", "https://example.com/a", "example"),
+        ("uuid", "123e4567-e89b-12d3-a456-426614174000", "123e4567"),
+        ("byte", "aGk=", "a"),
+        ("date", "2026-02-28", "2026-02-30"),
+        ("datetime", "2026-02-28T10:00:00Z", "2026-02-28T25:00:00Z"),
+    ],
+)
+def test_named_formats(name: str, valid: str, invalid: str) -> None:
+    assert [run(f"format.{name}().validate('{text}').hasValue()") for text in (valid, invalid)] == [False, True]

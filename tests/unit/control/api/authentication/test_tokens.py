@@ -11,6 +11,7 @@ import pytest
 from control.api.authentication import Authenticator
 from control.api.authentication.authenticator import CredentialError, bearer
 from control.api.authentication.service_accounts import Reference, ServiceAccountTokens
+from control.api.authentication.token_requests import TokenRequests
 from control.api.authentication.tokens import BootstrapTokens, StaticTokens, parse
 from control.ca import service_account_keys
 from control.ca.certificates import CertificateAuthority
@@ -253,3 +254,27 @@ async def test_a_cached_token_is_refused_once_its_signing_key_is_removed(world):
     await world.authenticator.token(token)
     world.keys = ServiceAccountKeys(service_account_keys.derived(CertificateAuthority.create(world.clock)[1].key))
     await world.refused(token)
+
+
+async def test_a_token_from_the_future_is_refused(world):
+    claims = world.tokens.claims(world.token())
+    assert "not valid yet" in await world.refused(world.tokens.keys.sign(claims | {"nbf": claims["nbf"] + 60}))
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ({"spec": {"boundObjectRef": {"kind": "Pod", "name": "web"}}}, "it runs with serviceaccount"),
+        ({"metadata": {"namespace": "other"}}, "does not match the namespace on the URL"),
+        ({"spec": {"expirationSeconds": 1 << 33}}, "larger than"),
+        ({"spec": {"audiences": "vault"}}, "list of strings"),
+    ],
+)
+async def test_no_token_is_issued_for_an_invalid_request(api, world, body, message):
+    await api.client.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "robot"}})
+    await api.pod("web")
+    api.context.actions["serviceaccounts", "token"] = TokenRequests(api.context, world.tokens)
+    request = api.client.create_request(body, "default", subresource="token", name="robot")
+    request.type.resource = "serviceaccounts"
+    with pytest.raises(ApiError, match=message):
+        await api.handlers.create(request, api.admin)

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import datetime as dt
 
+import pytest
+
 from control.api.authorization import Access, default_roles, reconcile
+from control.api.authorization.reconcile import ensure
 from control.api.authorization.rules import allows
 from control.ca.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
 from control.controllers.auth import clusterroleaggregation
@@ -135,3 +138,12 @@ def test_an_aggregated_role_has_the_rules_of_those_it_selects():
     assert patch.patch == {"rules": [{"verbs": ["one"]}, {"verbs": ["two"]}]}
     settled = _role("sum", "one", "two", gathers="in")
     assert clusterroleaggregation.reconcile(clusterroleaggregation.View(settled, (*roles, settled)), NOW).intents == ()
+
+
+@pytest.mark.parametrize(("autoupdate", "role"), [("true", "system:discovery"), ("false", "view")])
+async def test_a_users_binding_with_a_default_name_is_replaced_unless_it_opts_out(api, people, autoupdate, role):
+    await people.bind("system:discovery", "ClusterRole/view")
+    annotations = {"rbac.authorization.kubernetes.io/autoupdate": autoupdate}
+    await api.client.patch("clusterrolebindings", "system:discovery", {"metadata": {"annotations": annotations}})
+    await ensure(api.client)
+    assert (await api.client.get("clusterrolebindings", "system:discovery"))["roleRef"]["name"] == role

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from control.api.authorization import Access
 from control.api.authorization.node_authorizer import references
 from control.ca.identity import AUTHENTICATED, NODES, Caller
 from steersman import ApiError
+from steersman_common.images import namespaces
 
 AGENT = Caller("system:node:n1", frozenset((NODES, AUTHENTICATED)))
 LEASES = "coordination.k8s.io"
@@ -153,3 +155,53 @@ async def test_a_volumes_secret_is_readable_only_in_the_namespace_that_the_volum
     await _pod(api, "mine", "n1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
     assert why(api, "get", "secrets", "key", namespace="storage") is None
     assert why(api, "get", "secrets", "key", namespace="default") is not None
+
+
+@pytest.mark.parametrize(
+    ("verb", "target", "allowed"),
+    [
+        ("get", "persistentvolumeclaims/mine", True),
+        ("get", "persistentvolumeclaims/theirs", False),
+        ("delete", "persistentvolumeclaims/mine", False),
+        ("patch", "persistentvolumeclaims/mine/status", True),
+        ("patch", "persistentvolumeclaims/theirs/status", False),
+        ("create", "persistentvolumeclaims/mine/status", False),
+        ("get", "persistentvolumes/mine", True),
+        ("get", "persistentvolumes/theirs", False),
+        ("get", "persistentvolumes/mine/status", False),
+        ("update", "csinodes.storage.k8s.io/n1", True),
+        ("update", "csinodes.storage.k8s.io/n2", False),
+        ("update", "csinodes.storage.k8s.io/n1/status", False),
+        ("watch", "csinodes.storage.k8s.io/n1", False),
+        ("watch", "pods/mine", True),
+        ("watch", "pods/theirs", False),
+        ("update", "serviceaccounts/default/token", False),
+        ("create", "serviceaccounts/default", False),
+        ("get", f"{namespaces.RESOURCE}.{namespaces.GROUP}/", True),
+        ("create", f"{namespaces.RESOURCE}.{namespaces.GROUP}/", False),
+    ],
+)
+async def test_an_agent_may_use_only_what_belongs_to_its_node(api, verb, target, allowed):
+    await _pod_with_claim(api, "mine", "n1")
+    await _pod_with_claim(api, "theirs", "n2")
+    qualified, name, *subresource = target.split("/")
+    resource, _, group = qualified.partition(".")
+    assert (why(api, verb, resource, name, group, subresource="".join(subresource)) is None) is allowed
+
+
+async def test_an_agent_reports_a_claims_capacity_but_not_its_phase(api):
+    await _pod_with_claim(api, "mine", "n1")
+    patch = partial(
+        api.client_of(AGENT).patch, "persistentvolumeclaims", "mine", namespace="default", subresource="status"
+    )
+    assert (await patch({"status": {"capacity": {"storage": "2Gi"}}}))["status"]["capacity"] == {"storage": "2Gi"}
+    with pytest.raises(ApiError, match="is not allowed to update fields other than"):
+        await patch({"status": {"phase": "Lost"}})
+
+
+async def _pod_with_claim(api: Any, name: str, node: str) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, "volumeName": name}
+    await api.client.create(
+        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+    )
+    await _pod(api, name, node, volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": name}}])

@@ -347,3 +347,13 @@ async def test_one_more_definition_has_none_of_another_group_looked_at_again(
     other["metadata"]["name"], other["spec"]["group"] = "crontabs.other.example.com", "other.example.com"
     await cluster.define(other)
     assert set(looked_at[looked_at.index("crontabs.other.example.com") :]) == {"crontabs.other.example.com"}
+
+
+async def test_a_rule_adds_lists_by_their_keys_and_reads_bytes(cluster: CustomResourceApi) -> None:
+    document = deepcopy(definition())
+    spec = document["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    spec["properties"]["key"] = {"type": "string", "format": "byte", "maxLength": 8}
+    spec["x-kubernetes-validations"] = [{"rule": "size(self.ports + self.ports) == size(self.key)"}]
+    await cluster.define(document)
+    await cluster.client.create(cron_tab(ports=[{"name": "a"}], key="eA=="))
+    await refused(cluster.client.create(cron_tab("b", ports=[{"name": "a"}], key="eHg=")), "failed rule")

@@ -154,3 +154,24 @@ async def test_an_ephemeral_container_may_target_an_init_container_but_no_epheme
     await debug(api, {"name": "a", "image": "i", "targetContainerName": "init"})
     with pytest.raises(ApiError, match="targetContainerName"):
         await debug(api, {"name": "b", "image": "i", "targetContainerName": "a"})
+
+
+async def test_a_batch_of_evictions_takes_no_more_than_the_budget_allows(api: Any) -> None:
+    requests = []
+    for name in "abc":
+        await running(api, name)
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        requests.append(api.client.create_request(body, "default", subresource="eviction", name=name))
+    await budget(api, disruptionsAllowed=2, currentHealthy=3, desiredHealthy=1)
+    assert [result.error and result.error.code for result in await api.client.batch(requests)] == [None, None, 429]
+
+
+async def test_always_allow_evicts_only_unready_pods_past_the_budget(api: Any) -> None:
+    await running(api, "ready")
+    await running(api, "unready", ready=False)
+    await budget(api, currentHealthy=1, desiredHealthy=2)
+    assert await evict(api, "unready") is not None
+    policy = {"spec": {"unhealthyPodEvictionPolicy": "AlwaysAllow"}}
+    await api.client.patch("poddisruptionbudgets", "web", policy, "default")
+    assert await evict(api, "unready") is None
+    assert await evict(api, "ready") is not None

@@ -1,0 +1,23 @@
+"""Approving and signing a certificate request each need a permission on its signer."""
+
+import pytest
+
+from control.registry.kinds.certificates import CERTIFICATE_SIGNING_REQUESTS, GROUP
+from steersman import ApiError
+
+
+@pytest.mark.parametrize("granted", ["example.com/web", "example.com/*"])
+@pytest.mark.parametrize(("verb", "own", "other"), [("approve", "approval", "status"), ("sign", "status", "approval")])
+async def test_a_permission_covers_one_verb_and_its_signers(api, people, granted, verb, own, other):
+    await people.role("signer", verb, "signers", apiGroups=[GROUP], resourceNames=[granted])
+    await people.bind("signer", "ClusterRole/signer", {"kind": "User", "name": "alice"})
+
+    def write(signer, subresource):
+        old = {"metadata": {"name": "a"}, "spec": {"signerName": signer}}
+        new = old | {"status": {"certificate": "eA=="}}
+        api.context.require_grant(people.caller("alice"), CERTIFICATE_SIGNING_REQUESTS, new, old, subresource)
+
+    write("example.com/web", own)
+    for signer, subresource in (("example.org/web", own), ("example.com/web", other)):
+        with pytest.raises(ApiError, match="user not permitted to"):
+            write(signer, subresource)
