@@ -308,3 +308,16 @@ def test_other_fields_cannot_be_selected_by(client: Any, pod: Any, text: str) ->
     with pytest.raises(ApiError) as refused:
         fields.parse(client.resource(pod), text)
     assert refused.value.code == 400
+
+
+def test_metrics_rows_add_up_containers_and_show_sizes(client: Any) -> None:
+    head = {"apiVersion": "metrics.k8s.io/v1beta1", "metadata": {"name": "a"}}
+    containers = [{"usage": {"cpu": cpu, "memory": "2Ki"}} for cpu in ("0", "5n")]
+    assert cells(client, head | {"kind": "PodMetrics", "window": "1s", "containers": containers}) == [
+        "a",
+        "5n",
+        "4Ki",
+        "1s",
+    ]
+    sizes = {"capacityBytes": 3072, "usedBytes": 1024, "availableBytes": 2048, "enforced": True}
+    assert cells(client, head | sizes | {"kind": "PersistentVolumeClaimMetrics"}) == ["a", "3Ki", "1Ki", "2Ki", "true"]

@@ -357,3 +357,8 @@ async def test_a_rule_adds_lists_by_their_keys_and_reads_bytes(cluster: CustomRe
     await cluster.define(document)
     await cluster.client.create(cron_tab(ports=[{"name": "a"}], key="eA=="))
     await refused(cluster.client.create(cron_tab("b", ports=[{"name": "a"}], key="eHg=")), "failed rule")
+
+
+async def test_an_alternative_may_name_only_declared_fields(cluster: CustomResourceApi) -> None:
+    schema = {"type": "object", "anyOf": [{"properties": {"size": {"minimum": 1}}}]}
+    await refused(cluster.client.create(definition(schema={"openAPIV3Schema": schema})), "because it is defined in")

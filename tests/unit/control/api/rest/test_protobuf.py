@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from control import registry
+from control.api.rest import protobuf
 from control.api.rest.protobuf import event, from_json, knows, to_json
 from control.api.rest.protobuf.messages import message_of, messages
 from control.api.rest.protobuf.reader import _READERS, _SCHEMAS, MAGIC
@@ -291,3 +292,9 @@ def test_any_bytes_are_a_document_or_a_refusal(kind: str, raw: bytes) -> None:
         json.loads(to_json(body("v1", kind, raw)))
     except ApiError as error:
         assert error.code == 400
+
+
+def test_the_bounds_of_a_schema_keep_their_values():
+    spec = {"versions": [{"schema": {"openAPIV3Schema": {"minimum": 0, "maximum": 2.5, "multipleOf": 2}}}]}
+    document = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "spec": spec}
+    assert json.loads(protobuf.to_json(protobuf.from_json(json.dumps(document).encode()))) == document

@@ -380,3 +380,15 @@ async def test_a_pods_tolerations_are_replaced_and_those_that_every_pod_has_come
         seconds = {one["key"]: one["tolerationSeconds"] for one in made["spec"]["tolerations"]}
     assert seconds.keys() == {"k", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"}
     assert seconds["k"] == 5
+
+
+@pytest.mark.parametrize("server_side", [False, True])
+async def test_a_batch_applies_one_objects_manifests_in_order(api, server_side):
+    batch = pb.BatchRequest()
+    for value in b"1", b"2":
+        apply = batch.writes.add().apply
+        apply.object.json = b'{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"},"data":{"k":"%b"}}' % value
+        apply.server_side, apply.options.field_manager = server_side, "test"
+    results = (await api.handlers.batch(batch, api.admin)).results
+    assert [result.response.outcome for result in results] == [pb.WriteResponse.CREATED, pb.WriteResponse.CHANGED]
+    assert (await api.client.get("configmaps", "a", "default"))["data"] == {"k": "2"}
