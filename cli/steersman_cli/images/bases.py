@@ -13,7 +13,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from steersman.errors import ApiError
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.parser import Stage
 from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
@@ -27,6 +26,7 @@ from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.images.remote import RemoteImage
+from steersman_common.notfound import ignoring
 from steersman_common.shell import shell_command
 
 
@@ -98,12 +98,8 @@ def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: b
     """Return the base images that a build takes from the cluster. Raises ApiError."""
     available = []
     for name in sorted(names, key=str):
-        try:
+        with ignoring("NotFound"):
             registry.manifest(name)
-        except ApiError as error:
-            if error.reason != "NotFound":
-                raise
-        else:
             available.append(name)
     for stand_in in stand_ins(registry, available):
         if warn:
