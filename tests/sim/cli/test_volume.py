@@ -36,3 +36,12 @@ def test_an_interrupted_accept_loss_is_finished_in_the_namespace_of_the_context(
         patches.setattr(AsyncClient, "create", fail_on_the_new_volume)
         assert "interrupted" in steer("volume accept-loss data", 1)
     assert f"{volume} of claim {namespace}/data starts empty on node-1" in steer("volume accept-loss data")
+
+
+@pytest.mark.parametrize(
+    ("command", "refusal"), [("accept-loss data", "has not reported"), ("delete data --yes", "Delete the claim first")]
+)
+def test_a_healthy_volume_is_neither_given_up_nor_erased(steer, cluster, namespace, command, refusal):
+    before = cluster.client.get("pv", volume := provision(cluster, namespace))
+    assert refusal in steer(f"volume {command}", 1)
+    assert cluster.client.get("pv", volume) == before

@@ -1,9 +1,11 @@
 """Which volumes are orphaned or missing, and which keep a node from being removed."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
-from steersman_cli.volumes import recovery, removal
-from steersman_cli.volumes.listing import HOSTNAME, Listing, compare
+from steersman_cli.volumes import moving, recovery, removal
+from steersman_cli.volumes.listing import HOSTNAME, Listing, Volume, compare
 from steersman_common.localvolumes import DATA_MISSING, PROBLEM
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
@@ -77,3 +79,21 @@ def test_a_claims_name_means_its_own_volume_except_when_deleting(old_node):
         recovery.select([old, new], "db", "shop", orphans_first=True)
     with pytest.raises(recovery.VolumeError, match="several"):
         recovery.select([volume("db", phase="Released"), new], "db", "shop", orphans_first=False)
+
+
+@pytest.mark.parametrize(
+    ("status", "path", "uid", "erased"),
+    [
+        ("Orphaned", "/v", "old", True),
+        ("Orphaned", "/v", "", True),
+        ("Orphaned", "/v", "other", False),
+        ("Orphaned", "/w", "old", False),
+        ("Released", "/v", "old", False),
+    ],
+)
+async def test_a_move_erases_only_its_own_old_copy(monkeypatch, status, path, uid, erased):
+    on_node = Listing([Volume("v", status, "n1", path, document={"uid": uid})], {})
+    monkeypatch.setattr(moving, "list_volumes", AsyncMock(return_value=on_node))
+    monkeypatch.setattr(moving.recovery, "delete", delete := AsyncMock())
+    await moving._delete_copy(Mock(), Volume("v", "Bound", "n2", "/v"), "n1", "old", Mock())
+    assert delete.called == erased

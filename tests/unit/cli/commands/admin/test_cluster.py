@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -123,3 +124,10 @@ def test_tokens_are_listed_without_their_secret_half(output: str) -> None:
     assert "0123456789" not in text
     if output == "json":
         assert json.loads(text)["tokens"][0]["usesLeft"] is None
+
+
+def test_a_token_is_revoked_by_its_id_and_its_secret_is_not_shown() -> None:
+    session = Mock()
+    result = CliRunner().invoke(token.commands["revoke"], ["abc123.secret"], obj=session, catch_exceptions=False)
+    session.call.assert_called_once_with("Cluster", "RevokeJoinToken", pb.RevokeJoinTokenRequest(id="abc123"))
+    assert result.output == "token/abc123 revoked\n"

@@ -1,0 +1,89 @@
+"""Which data Compose erases when it renews volumes, removes a project or syncs files."""
+
+import subprocess
+from unittest.mock import AsyncMock
+
+import pytest
+
+from steersman import streams
+from steersman_cli.commands.insight.dashboardactions import Compose
+from steersman_cli.compose import _transfer
+from steersman_cli.compose.convert import convert
+from steersman_cli.compose.project import Project
+from steersman_cli.compose.running import ProjectRunner, StartError, UpOptions
+from tests.sim.controllers.volumes import pod_with_volume, storage_class
+from tests.sim.undo.world import simulated
+
+MOUNTS = [{"type": "volume", "target": "/data"}, {"type": "volume", "source": "named", "target": "/named"}]
+SERVICE = {"image": "x", "restart": "always", "volumes": MOUNTS}
+RENEW = UpOptions(wait=False, renew_anonymous_volumes=True)
+
+
+async def start(client, other=SERVICE):
+    """Start the services db and web, and return a function that renews the anonymous volumes of db."""
+    default = {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+    await client.create(storage_class() | {"metadata": default})
+    project = Project("p", {"name": "p", "services": {"db": SERVICE, "web": other}, "volumes": {"named": {}}}, ())
+    conversion, runner = convert(project, local=False, namespace="p"), ProjectRunner(client, "p", "p", print)
+    await runner.up(conversion, project, [], 60, UpOptions(wait=False))
+    return lambda: runner.up(conversion, project, ["db"], 60, RENEW)
+
+
+async def claims(client):
+    """The UID of each claim, by its service or its volume's name."""
+    return {
+        each["metadata"]["name"].partition("-")[0]: each["metadata"]["uid"] for each in await client.list("pvc", "p")
+    }
+
+
+@simulated
+async def test_only_the_anonymous_volumes_of_the_named_service_are_renewed(world):
+    renew = await start(client := world.client())
+    before = await claims(client)
+    await renew()
+    kept = {name: uid == before[name] for name, uid in (await claims(client)).items()}
+    assert kept == {"db": False, "web": True, "named": True}
+
+
+@simulated
+async def test_an_anonymous_volume_that_another_service_mounts_is_not_renewed(world):
+    renew = await start(client := world.client(), SERVICE | {"volumes": [], "volumes_from": ["db"]})
+    before = await claims(client)
+    with pytest.raises(StartError, match="cannot renew"):
+        await renew()
+    assert await claims(client) == before
+
+
+@simulated
+async def test_down_in_the_dashboard_keeps_the_volumes_and_says_only_that(world):
+    await start(client := world.client())
+    before = await claims(client)
+    (message,) = await Compose(namespace="p", project="p", verb="down").perform(client)
+    assert message.startswith("volumes were kept")
+    assert not await client.list("deployments", "p")
+    assert await claims(client) == before
+    assert await ProjectRunner(client, "p", "p", print).down(volumes=True)
+    assert not await claims(client)
+
+
+@simulated
+async def test_down_keeps_a_volume_that_a_foreign_pod_mounts(world):
+    await start(client := world.client())
+    pod = pod_with_volume("reader") | {"metadata": {"name": "reader", "namespace": "p"}}
+    pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = "named"
+    await client.create(pod)
+    await ProjectRunner(client, "p", "p", print).down(volumes=True)
+    (kept,) = await client.list("pvc", "p")
+    assert (kept["metadata"]["name"], kept["metadata"].get("deletionTimestamp")) == ("named", None)
+
+
+async def test_a_sync_deletes_exactly_the_named_files(tmp_path, monkeypatch):
+    def run_here(_client, _pod, command, stdin):
+        result = subprocess.run(command, input=stdin, capture_output=True, check=False, cwd=tmp_path)
+        return streams.Completed(result.returncode, result.stdout, result.stderr)
+
+    monkeypatch.setattr(streams, "run", AsyncMock(side_effect=run_here))
+    for name in ("a", "b", "a b", "*"):
+        (tmp_path / name).touch()
+    await _transfer.delete(None, "web", [str(tmp_path / name) for name in ("a b", "*", "missing")])
+    assert [name for name in ("a", "b", "a b", "*") if (tmp_path / name).exists()] == ["a", "b"]
