@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -62,3 +63,26 @@ def test_a_release_is_not_unpacked_in_tmp_which_may_be_in_memory(tmp_path, monke
     output = tmp_path / "build" / "release.tar.gz"
     assert packing.build(output, target, archive).platform == target
     assert list(output.parent.iterdir()) == [output]
+
+
+def test_a_converted_archive_is_reused_only_for_the_same_release(tmp_path, monkeypatch):
+    downloads, source, target = [], tmp_path / "source", Platform("3.99", "aarch64")
+    monkeypatch.setattr(packing, "_download_dependencies", lambda *arguments: downloads.append(arguments))
+    source.mkdir()
+    for name, conversions in (("old", 1), ("old", 1), ("new", 2)):
+        (source / "VERSION").write_text(f"0.4.0\n{Platform.native()}\n{name}\n")
+        archive = Path(shutil.make_archive(source, "gztar", source))
+        assert packing.archive_for(archive, Platform.native()) == archive
+        converted = packing.Release.of_archive(packing.archive_for(archive, target))
+        assert (converted, len(downloads)) == (packing.Release.read(source).for_platform(target), conversions)
+
+
+def test_a_wheel_gives_only_its_libraries_and_their_programs_stay_executable(tmp_path):
+    with zipfile.ZipFile(tmp_path / "wheel", "w") as wheel:
+        for name in ("a/program", "a/tests/b.py", "a-1.data/platlib/c.py", "a-1.data/scripts/d", "../e"):
+            entry = zipfile.ZipInfo(name)
+            entry.external_attr = (0o700 if name == "a/program" else 0o600) << 16
+            wheel.writestr(entry, "")
+    packing._unpack_wheel(tmp_path / "wheel", site := tmp_path / "site")
+    modes = {str(path.relative_to(site)): path.stat().st_mode & 0o777 for path in site.rglob("*") if path.is_file()}
+    assert modes == {"a/program": 0o755, "c.py": 0o644}
