@@ -266,6 +266,8 @@ class StreamWriter:
 
     async def write(self, message: Any) -> None:
         self._pending_write = asyncio.ensure_future(self._context.write(message))
+        # A call that is cancelled again never reaches `drained`, and asyncio would log the unread error.
+        self._pending_write.add_done_callback(lambda write: write.cancelled() or write.exception())
         await asyncio.shield(self._pending_write)
 
     async def drained(self) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import urllib.parse
+import weakref
 from typing import Any
 
 import grpc
@@ -14,6 +16,7 @@ import pytest
 from control.transport import rpc
 from steersman.clock import ManualClock
 from steersman.errors import DETAILS_KEY, ApiError, Cause, unavailable
+from tests.support.patience import until
 
 
 class EndedError(Exception):
@@ -100,3 +103,28 @@ async def test_a_failure_of_a_unary_call_stays_inside() -> None:
         await rpc.unary("Join", context, ManualClock(), fail)
     assert context.aborted is not None
     assert "secret" not in context.aborted[1]
+
+
+async def test_a_write_that_fails_after_its_call_was_cancelled_logs_nothing():
+    reports, writes, peer_gone = [], [], asyncio.Event()
+    asyncio.get_running_loop().set_exception_handler(lambda _, report: reports.append(report["message"]))
+
+    class Context:
+        async def write(self, _message):
+            writes.append(weakref.ref(asyncio.current_task()))
+            await peer_gone.wait()
+            raise ConnectionError
+
+    call = asyncio.create_task(rpc.StreamWriter(Context()).write(b""))
+    await until(lambda: writes)
+    call.cancel()
+    await asyncio.wait([call])
+    del call
+    peer_gone.set()
+
+    def is_collected():
+        gc.collect()
+        return writes[0]() is None
+
+    await until(is_collected)
+    assert reports == []
