@@ -18,7 +18,7 @@ from control.api import features
 from control.api.audit.batches import audited_batch
 from control.api.cluster.component_status import ComponentStatuses
 from control.api.context import ApiContext, mode_of
-from control.api.messages import uid_of
+from control.api.messages import BATCH_LIMIT, uid_of
 from control.api.reads.guard import guarded, guarded_stream
 from control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from control.api.reads.watches import WatchReader
@@ -29,7 +29,7 @@ from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
-from control.api.writes.parameters import BATCH_LIMIT, DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
+from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
 from control.api.writes.patches import Patch, ServerSideApply
 from control.api.writes.plans import Apply, Create, Update
 from control.ca.identity import Caller

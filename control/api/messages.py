@@ -20,6 +20,8 @@ _UID_LENGTH: Final = 36  # an RFC 4122 UUID in text
 _EMPTY: Final = b'{"metadata":{"resourceVersion":"",'
 _START: Final = b'{"metadata":{"resourceVersion":"'
 
+BATCH_LIMIT = 1_000  # writes in one batch: limits it to about 3 MiB of log, and bounds its time in the event loop
+
 
 def uid_of(value: bytes) -> str:
     """Return `metadata.uid` of a stored object."""

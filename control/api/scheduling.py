@@ -12,8 +12,7 @@ from typing import Final
 from control.api.context import ApiContext
 from control.api.errors import no_leader
 from control.api.handlers import Handlers
-from control.api.messages import object_of_kv
-from control.api.writes.parameters import BATCH_LIMIT
+from control.api.messages import BATCH_LIMIT, object_of_kv
 from control.ca.identity import Caller
 from control.scheduler.offers import Offers
 from steersman.errors import ApiError, bad_request

@@ -16,7 +16,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from control.api.audit.policy import Attributes
 from control.api.heads import head_of
-from control.api.writes.parameters import BATCH_LIMIT
+from control.api.messages import BATCH_LIMIT
 from control.ca.identity import Caller
 from control.registry import Registry
 from steersman.errors import ApiError

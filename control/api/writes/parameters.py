@@ -13,7 +13,6 @@ from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
 
 MAX_INT64: Final = (1 << 63) - 1
-BATCH_LIMIT = 1_000  # writes in one batch: limits it to about 3 MiB of log, and bounds its time in the event loop
 DEFAULT_NAMESPACE: Final = "default"
 UNNAMED: Final = "cannot use generateName with apply: set metadata.name"
 
