@@ -1,9 +1,10 @@
 """An API object, or a part of one, as decoded JSON."""
 
+from collections.abc import Mapping
 from typing import Any
 
 Document = dict[str, Any]
 
 
-def annotations_of(document: Document | None) -> dict[str, str]:
+def annotations_of(document: Mapping[str, Any] | None) -> dict[str, str]:
     return (document or {}).get("metadata", {}).get("annotations") or {}
