@@ -45,15 +45,6 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
             await self._server.stop(None)
             self._server = None
 
-    @property
-    def started(self) -> bool:
-        return self._server is not None
-
-    @property
-    def settled(self) -> bool:
-        """Whether an Envoy is connected and up to date."""
-        return bool(self._streams) and not any(stream.waits for stream in self._streams)
-
     def publish(self, snapshot: Snapshot) -> None:
         """Make `snapshot` the current configuration."""
         self._snapshot = snapshot

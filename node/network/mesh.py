@@ -243,6 +243,3 @@ class NamespaceLinks:
         temporary_link.unlink(missing_ok=True)
         temporary_link.symlink_to(namespace)
         temporary_link.replace(self._folder / address)
-
-    def remove(self, address: str) -> None:
-        (self._folder / address).unlink(missing_ok=True)
