@@ -10,8 +10,11 @@ import base64
 import binascii
 import datetime as dt
 import hashlib
+import os
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from cryptography import x509
@@ -24,6 +27,7 @@ from node.envoy.api import core_pb2, tls_pb2
 from node.envoy.clusters import expected_names
 from steersman.types import ConfigMap, Secret
 from steersman.types.proxy import BackendTLS, ClientValidation
+from steersman_common.tls import SYSTEM_BUNDLES
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
 MIN_RSA_BITS: Final = 2048
@@ -95,8 +99,8 @@ def authorities(
     context = tls_pb2.CertificateValidationContext(match_typed_subject_alt_names=expected_names(tls))
     if tls.authorities:
         context.trusted_ca.inline_bytes = _bundle(ca_sources, default_pair)
-    else:
-        context.system_root_certs.SetInParent()
+    elif context.match_typed_subject_alt_names:  # as in ingress-nginx, proxy-ssl-verify alone verifies nothing
+        context.trusted_ca.inline_bytes = _system_bundle() or default_pair.chain  # Envoy ignores system_root_certs
     return tls_pb2.Secret(name=name, validation_context=context)
 
 
@@ -114,6 +118,14 @@ def client_authorities(
     if validation.optional:
         context.trust_chain_verification = context.ACCEPT_UNTRUSTED
     return tls_pb2.Secret(name=client_authorities_name(validation), validation_context=context)
+
+
+def _system_bundle() -> bytes:
+    """Return the CA certificates that this host trusts; empty if it has none."""
+    for path in filter(None, (os.environ.get("SSL_CERT_FILE"), *SYSTEM_BUNDLES)):
+        with suppress(OSError):
+            return Path(path).read_bytes().strip()
+    return b""
 
 
 def _bundle(ca_sources: Iterable[Secret | ConfigMap | None], default_pair: Pair) -> bytes:

@@ -5,6 +5,7 @@ the test.
 from __future__ import annotations
 
 import asyncio
+import ssl
 from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
@@ -91,14 +92,14 @@ class Node:
         self.assignments.objects[ProxyPorts.KIND][PORTS] = ProxyPorts(ports=here, hosts=tuple(hosts))
         self.proxy.outdated()
 
-    async def backend(self, handler: Handler) -> int:
+    async def backend(self, handler: Handler, tls: ssl.SSLContext | None = None) -> int:
         """A server; its port."""
         app = web.Application()
         app.router.add_route("*", "/{path:.*}", handler)
         runner = web.AppRunner(app, access_log=None)
         await runner.setup()
         [port] = free_ports(1)
-        await web.TCPSite(runner, "127.0.0.1", port).start()
+        await web.TCPSite(runner, "127.0.0.1", port, ssl_context=tls).start()
         self._runners.append(runner)
         return port
 
