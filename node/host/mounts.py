@@ -138,6 +138,12 @@ def mounts_below(root: Path) -> list[Path]:
     return sorted(points, key=lambda path: len(path.parts), reverse=True)
 
 
+def is_mount(place: Path) -> bool:
+    """Unlike `Path.is_mount`, this finds bind mounts within one file system, and does not touch a mount that hangs."""
+    parent = place.parent.resolve()
+    return parent / place.name in mounts_below(parent)
+
+
 def mounts_of(device: int) -> list[Path]:
     """Return the mount points of a device's file system, including bind mounts of its subdirectories."""
     number = f"{os.major(device)}:{os.minor(device)}"

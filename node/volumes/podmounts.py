@@ -25,7 +25,7 @@ class PodMounts:
         mount_point = self._folder / use.pod.uid / use.name
         make_directory(self._folder, Path(self._folder.anchor))
         make_directory(mount_point, self._folder)
-        if not mount_point.is_mount():
+        if not kernel.is_mount(mount_point):
             type_args = ["--bind"] if kind == "bind" else ["-t", kind]
             run("mount", *type_args, *(["-o", ",".join(options)] if options else []), source, str(mount_point))
         return mount_point

@@ -77,7 +77,7 @@ class CSIPlugin(VolumePlugin):
             if target is None or not target.ready:
                 self._mount(publish, record)
                 target = record.targets[use.pod.uid]
-                target.ready, target.is_mount = True, _is_mount(publish.target)
+                target.ready, target.is_mount = True, mounts.is_mount(publish.target)
                 self._records.save(record)
         return publish.target
 
@@ -288,15 +288,9 @@ class CSIPlugin(VolumePlugin):
         self._records.remove(record)
 
 
-def _is_mount(place: Path) -> bool:
-    """Return whether a path is a mount point. This reads the mount table, because accessing the volume may hang."""
-    parent = place.parent.resolve()
-    return parent / place.name in mounts.mounts_below(parent)
-
-
 def _has_lost_mount(target: Target) -> bool:
     """Whether a volume was unmounted without a new boot ID, as by a soft reboot or by restarting a lab's host."""
-    return target.ready and target.is_mount and not _is_mount(Path(target.path))
+    return target.ready and target.is_mount and not mounts.is_mount(Path(target.path))
 
 
 def remove_empty(place: Path, top: Path) -> None:

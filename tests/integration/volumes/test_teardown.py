@@ -1,11 +1,15 @@
-"""Removing a pod's volumes deletes only the pod's own files."""
+"""Setting up and removing a pod's volumes erases no other data."""
 
+import os
+import struct
 import subprocess
 import sys
 
 import pytest
 
 from node.host import mounts
+from node.podspec.environment import ConfigError
+from node.volumes import diskimage
 from node.volumes.volumes import Volumes
 
 
@@ -42,3 +46,26 @@ assert sorted(mounts.mounts_below(Path.cwd())) == sorted(points)
 """
     private = ["unshare", "--mount"]  # other programs on this machine need not cope with these names
     subprocess.run([*private, sys.executable, "-c", script], cwd=tmp_path, check=True)
+
+
+def test_a_disk_with_a_partition_table_is_not_formatted(disk):
+    partition = struct.pack("<4xB3xII", 0x83, 2048, 2048)
+    content = (bytes(446) + partition.ljust(64, b"\0") + b"\x55\xaa").ljust(4 << 20, b"\0")
+    image = disk.folder / "partitioned.img"
+    image.write_bytes(content)
+    device = diskimage.attach(image)
+    with pytest.raises(ConfigError, match="partition table"):
+        disk.plugin.set_up(disk.use("4Mi", made=False, path=str(device)))
+    assert device.read_bytes() == content
+
+
+def test_a_directory_with_mount_options_is_released_after_an_agents_restart(disk):
+    storage = disk.folder / "storage"
+    storage.mkdir()
+    (storage / "orders").write_text("1")
+    for _ in range(2):
+        place = disk.plugin.set_up(disk.use("1Mi", made=False, path=str(storage), mountOptions=["noexec"]))
+    assert os.statvfs(place).f_flag & os.ST_NOEXEC
+    disk.plugin.tear_down(disk.user.uid)
+    assert not mounts.mounts_below(disk.folder)
+    assert (storage / "orders").exists()
