@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
+import json
 import os
 import signal
 import subprocess
@@ -25,7 +27,7 @@ from steersman.types import Node, Pod
 from steersman_cli.volumes.listing import compare
 from steersman_cli.volumes.recovery import affinity
 from steersman_common.localvolumes import LAYOUT
-from tests.integration.volumes.transfers import Frame, Start, TransferHost
+from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 
 MIB = 1 << 20
@@ -312,3 +314,22 @@ async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(h
         document | {"metadata": document["metadata"] | {"name": "other"}}
     )
     assert "data of the volume other" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)
+
+
+@pytest.mark.parametrize("obstacle", ["in the trash", "another command has created", "was cancelled"])
+async def test_a_refused_overwrite_leaves_the_data(host: TransferHost, obstacle: str) -> None:
+    document = host.document(1, watched=True)
+    place = host.mount(document)
+    archive = await host.export(document)
+    (place / "orders").write_text("1")
+    if obstacle == "in the trash":
+        host.streams._trash.paths = lambda: {str(place)}
+    elif obstacle == "another command has created":
+        host.assignments.volumes[place.name] = PersistentVolume.from_dict(document)
+    end = Frame(volume_end={"sha256": hashlib.sha256(archive).hexdigest()})
+    peer = Peer([Frame(stdin=archive), end, Frame() if obstacle == "was cancelled" else end])
+    await host.streams.serve(
+        Start(mode=Start.IMPORT_OVERWRITE, volumes=[json.dumps(document).encode()], hold=True), peer
+    )
+    assert obstacle in peer.sent[-1].refused.message
+    assert (place / "orders").exists()

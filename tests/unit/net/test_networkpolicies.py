@@ -8,11 +8,11 @@ import pytest
 from net.kernel.conntrack import TCP, Entry
 from net.kernel.mesh import INBOUND
 from net.kernel.ruleset import NO_RULES, RuleTable
-from net.networkpolicies import NetworkPolicies, policy_rules
+from net.networkpolicies import NetworkPolicies, PolicySnapshot, policy_rules
 from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman_common.networkpolicies import read
+from steersman_common.networkpolicies import Party, read
 from tests.support.objects import stored_pod
 
 
@@ -165,3 +165,14 @@ def test_the_proxies_count_as_pods_of_an_ingress_controller(peer, admitted):
     pod = TCP, "10.244.1.5", 8080
     flow = SimpleNamespace(client=(TCP, "10.244.2.0", 40000), destination=pod, endpoint=pod)
     assert policies.snapshot().forbidden([flow]) == ([] if admitted else [flow])
+
+
+@pytest.mark.parametrize(
+    ("labels", "is_cut"), [({"a": {"team": "a"}}, False), ({"a": {"team": "b"}}, True), ({}, True)]
+)
+def test_an_open_connection_is_judged_by_the_labels_of_its_clients_namespace(labels, is_cut):
+    policy = read(make_policy(ingress=[{"from": [{"namespaceSelector": {"matchLabels": {"team": "a"}}}]}]))
+    client, server = "10.244.2.2", "10.244.1.2"
+    parties = {client: Party(client, "a/web", "a", {}), server: Party(server, "default/db", "default", {})}
+    flow = Entry((TCP, server, 80), (TCP, server, 80), b"", (TCP, client, 40000))
+    assert PolicySnapshot((policy,), parties, frozenset({"default/db"}), labels).forbidden([flow]) == [flow] * is_cut

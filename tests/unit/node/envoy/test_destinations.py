@@ -9,10 +9,11 @@ import pytest
 from node.envoy import resolver
 from node.envoy.destinations import Destinations
 from node.state.assignments import Assignments
-from steersman.types import Namespace, Node, Service
+from steersman.types import Namespace, Node, Pod, Service
 from steersman.types.networking import NetworkPolicy
 from steersman.types.proxy import AddressBlock, Backend
 from steersman_common.destinations import ALLOWED_CIDRS
+from tests.support.objects import stored_pod
 from tests.support.patience import PATIENCE_S, until
 
 
@@ -40,6 +41,9 @@ def refusal(address: str, port: int = 80, origin: str = "a", **fields) -> str:
         objects["Service"][f"{namespace}/web"] = Service.from_dict(
             {"metadata": {"name": "web", "namespace": namespace}, "spec": spec}
         )
+    objects["Pod"]["isolated/db"] = Pod.from_dict(
+        stored_pod("db", namespace="isolated", container={"ports": [{"containerPort": 80, "hostPort": 8000}]})
+    )
     backend = Backend(address=f"name.example:{port}", origin=origin, **fields)
     return Destinations(objects, is_own="192.0.2.99".__eq__).refusal(backend, address, port)
 
@@ -57,6 +61,8 @@ def refusal(address: str, port: int = 80, origin: str = "a", **fields) -> str:
         ("10.96.0.3", 80, "protects"),
         ("192.0.2.1", 30002, "protects"),
         ("192.0.2.99", 30003, "protects"),
+        ("192.0.2.1", 8000, "protects"),
+        ("name.example", 80, "not an IP address"),
     ],
 )
 def test_forbidden_addresses(address, port, word):

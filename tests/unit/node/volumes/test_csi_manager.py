@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
+import jwt
 import msgspec
+import pytest
 
 from node.events import EventRecorder
 from node.host.isolation import in_thread
+from node.podspec.environment import ConfigError
+from node.state.tokens import TokenError
 from node.volumes.csi.manager import CSIManager
 from steersman.clock import ManualClock
 from steersman.types.storage import PersistentVolumeClaim
@@ -29,3 +33,14 @@ async def test_an_expansion_on_the_node_ends_with_an_event_about_the_claim(tmp_p
     event = msgspec.json.decode(documents[0])
     assert (event["reason"], event["involvedObject"]["name"]) == ("FileSystemResizeSuccessful", "data")
     assert reporter.claim_grown.call_args.args[0].capacity == "2Gi"
+
+
+async def test_a_driver_gets_the_pods_token_for_its_own_audience(tmp_path: Path) -> None:
+    token, pod = jwt.encode({"iat": 0, "exp": 600}, "k" * 32), Mock()
+    tokens = Mock(get=AsyncMock(side_effect=[token, TokenError("forbidden")]))
+    manager = CSIManager("n", tmp_path, tmp_path, "boot", Mock(), Mock(), {}, tokens, Mock(), in_thread, asyncio.sleep)
+    manager.start()
+    assert await in_thread(manager._token, pod, "vault", 600) == (token, "1970-01-01T00:10:00Z")
+    tokens.get.assert_called_once_with(pod, ("vault", 600))
+    with pytest.raises(ConfigError, match="failed to fetch token: forbidden"):
+        await in_thread(manager._token, pod, "vault", 600)

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, quota
-from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, name_on_node
+from node.volumes.hostpath import HostPathPlugin
+from node.volumes.plugin import VolumeUse
+from steersman_common.localvolumes import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
 
 
 def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> PersistentVolume:
@@ -108,3 +111,32 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
     made.wake()
     assert reported[-1] == [name_on_node("pvc-1"), name_on_node("pvc-2")]
     running.cancel()
+
+
+def test_a_volume_that_is_being_moved_is_not_mounted(tmp_path: Path) -> None:
+    volume = made_for_a_claim(tmp_path / "pvc-1", **{MOVING_TO: "node-2"})
+    with pytest.raises(ConfigError, match="being moved to node-2"):
+        provisioned.prepare(volume, tmp_path / "notes")
+    assert not (tmp_path / "pvc-1").exists()
+
+
+def test_shared_storage_is_neither_used_nor_erased_while_it_is_not_mounted(tmp_path: Path) -> None:
+    path = tmp_path / "pvc-1"
+    path.mkdir()
+    volume = made_for_a_claim(path)
+    source = volume.spec["hostPath"] = volume.spec.pop("local")
+    with pytest.raises(ConfigError, match="not mounted"):
+        HostPathPlugin().set_up(VolumeUse(Mock(), "v", source, volume))
+    with pytest.raises(ConfigError, match="not mounted"):
+        provisioned.delete(volume, tmp_path / "notes")
+    assert path.exists()
+
+
+@pytest.mark.parametrize("kind", ["Directory", "Socket", "CharDevice", "BlockDevice", "Pipe"])
+def test_a_host_path_of_the_wrong_type_is_refused(tmp_path: Path, kind: str) -> None:
+    plugin, path = HostPathPlugin(), str(tmp_path / "file")
+    use = VolumeUse(Mock(), "v", {"path": path, "type": "FileOrCreate"})
+    assert plugin.set_up(use).is_file()
+    assert plugin.measure(use, Path(path)).capacity == shutil.disk_usage(path).total
+    with pytest.raises(ConfigError, match="hostPath type"):
+        plugin.set_up(VolumeUse(Mock(), "v", {"path": path, "type": kind}))

@@ -6,6 +6,7 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,6 +18,7 @@ from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.volumedata import SWAPPING
 from tests.support.patience import PATIENCE_S
 
 
@@ -112,3 +114,37 @@ def test_a_read_write_once_pod_volume_is_one_pods_until_that_is_gone(pod: Any, t
     volumes.tear_down(first.uid)
     volumes.set_up(second, alone)
     assert slow.mounted == {second.uid}
+
+
+@pytest.mark.parametrize(
+    ("metadata", "spec", "source", "message"),
+    [
+        ({"name": "other"}, {"slow": {}}, "persistentVolumeClaim", "not found"),
+        ({"uid": "recreated"}, {"slow": {}}, "persistentVolumeClaim", "is not bound"),
+        ({"annotations": {SWAPPING: "backup-7"}}, {"slow": {}}, "persistentVolumeClaim", "backup-7"),
+        ({}, {"slow": {}}, "ephemeral", "was not created for pod"),
+        ({}, {"rbd": {}}, "persistentVolumeClaim", "CSI driver rbd.csi.ceph.com"),
+        ({}, {"iscsi": {}}, "persistentVolumeClaim", "iscsi is not supported"),
+    ],
+)
+def test_a_claim_that_the_pod_cannot_use_is_not_mounted(pod, tmp_path, metadata, spec, source, message):
+    name = f"{pod()['metadata']['name']}-v"
+    document = pod(volumes=[{"name": "v", source: {"claimName": name}}])
+    claim = PersistentVolumeClaim.from_dict(
+        {"metadata": {"namespace": "default", "name": name, "uid": "c", **metadata}, "spec": {"volumeName": "pv"}}
+    )
+    volume = PersistentVolume.from_dict({"metadata": {"name": "pv"}, "spec": {"claimRef": {"uid": "c"}, **spec}})
+    surroundings, plugin = Surroundings(claims={claim.key: claim}, persistent_volumes={"pv": volume}), Slow()
+    plugin.answer.set()
+    with pytest.raises(VolumeError, match=message):
+        Volumes(tmp_path, [plugin]).set_up(Pod.from_dict(document), surroundings)
+    assert not plugin.mounted
+
+
+def test_a_failed_unmount_deletes_nothing_and_does_not_stop_other_plugins(tmp_path):
+    broken, other = Mock(source="broken", **{"tear_down.side_effect": OSError("busy")}), Mock(source="other")
+    (tmp_path / "u/volumes/v").mkdir(parents=True)
+    with pytest.raises(OSError, match="busy"):
+        Volumes(tmp_path, [broken, other]).tear_down("u")
+    other.tear_down.assert_called_once_with("u")
+    assert (tmp_path / "u/volumes/v").exists()
