@@ -265,10 +265,11 @@ class StreamWriter:
         self._pending_write: asyncio.Future[None] | None = None
 
     async def write(self, message: Any) -> None:
-        self._pending_write = asyncio.ensure_future(self._context.write(message))
+        sending = self._pending_write = asyncio.ensure_future(self._context.write(message))
         # A call that is cancelled again never reaches `drained`, and asyncio would log the unread error.
-        self._pending_write.add_done_callback(lambda write: write.cancelled() or write.exception())
-        await asyncio.shield(self._pending_write)
+        sending.add_done_callback(lambda write: write.cancelled() or write.exception())
+        await asyncio.wait([sending])  # not `shield`, which logs that error since Python 3.14
+        sending.result()
 
     async def drained(self) -> None:
         """Wait until nothing is being sent."""
