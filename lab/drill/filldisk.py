@@ -31,7 +31,11 @@ while sleep 0.5; do
   n=$((n + 1))
   yes $n | head -c {ROW_BYTES} >$n && sync $n . .. && echo ack $n
 done"""
-HOG: Final = f"dd if=/dev/zero of=/data/fill bs=1M count={2 * DISK_HEADROOM_BYTES >> 20}; exec sleep 86400"
+# The pod retries, because the node first frees space by erasing its trash.
+HOG_MIB: Final = (DISK_HEADROOM_BYTES + faults.MAX_STATE_BYTES) >> 20
+HOG: Final = (
+    f"until dd if=/dev/zero of=/data/fill bs=1M count={HOG_MIB} conv=notrunc; do sleep 1; done; exec sleep 86400"
+)
 
 
 def is_evicted(pod: Pod) -> bool:
