@@ -226,7 +226,7 @@ class Volumes:
         return path
 
     def tear_down(self, uid: str) -> None:
-        """Unmount a pod's volumes and delete the ephemeral ones. A plug-in's unmount error is passed on."""
+        """Unmount a pod's volumes and delete the ephemeral ones. Raises ConfigError or OSError if a mount remains."""
         self._pod_locks.pop(uid, None)
         kernel.remove_mount_points(self._parts / uid)
         self._served.tear_down(uid)
@@ -237,6 +237,8 @@ class Volumes:
             for point in kernel.mounts_below(directory):
                 with suppress(OSError):
                     kernel.unmount(point)
+            if remaining := kernel.mounts_below(directory):
+                raise ConfigError(f"{remaining[0]} is still mounted, so the pod's files were not deleted: unmount it")
             shutil.rmtree(directory, ignore_errors=True)
 
 

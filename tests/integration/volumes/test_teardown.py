@@ -69,3 +69,20 @@ def test_a_directory_with_mount_options_is_released_after_an_agents_restart(disk
     disk.plugin.tear_down(disk.user.uid)
     assert not mounts.mounts_below(disk.folder)
     assert (storage / "orders").exists()
+
+
+def test_nothing_is_deleted_while_a_mount_remains(disk):
+    storage, scratch = disk.folder / "storage", disk.folder / "pods/u/volumes/scratch"
+    for directory in (storage, scratch / "remote"):
+        directory.mkdir(parents=True)
+    (storage / "orders").write_text("1")
+    mounts.mount(str(storage), scratch / "remote", flags=mounts.MS_BIND)
+    mounts.mount_tmpfs(scratch)  # hides the first mount, so one pass cannot unmount it
+    volumes = Volumes(disk.folder / "pods")
+
+    with pytest.raises(ConfigError, match="remote is still mounted"):
+        volumes.tear_down("u")
+    volumes.tear_down("u")
+
+    assert (storage / "orders").exists()
+    assert not scratch.exists()
