@@ -44,12 +44,12 @@ def test_settings_and_applications_outlive_the_release_that_started_them(site: S
     kubeconfig.write_text(steer(site, "kubeconfig"))
     ssh = shlex.join([*site.lab.ssh(host, "")[:-2], "root@{address}"])
     upgrade = (str(ROOT / ".venv/bin/steer"), f"--kubeconfig={kubeconfig}", "cluster", "upgrade", f"--ssh={ssh}")
-    site.on(host, "echo 'echo Authorized use only' >.bashrc")
+    site.on(host, """echo 'echo Welcome; trap "echo Goodbye" EXIT' >.bashrc""")
     for name in ("second", "third"):
         another_release(archive, name)
         done = site.run(*upgrade, str(archive), timeout=PLAY_S)
         assert done.returncode == 0, done.stderr
-    assert site.on(host, "rm .bashrc") == "Authorized use only\n"
+    assert site.on(host, "rm .bashrc") == "Welcome\nGoodbye\n"
 
     assert site.on(host, "ls /opt/disk/releases").split() == ["second", "third"]
     settings = set(site.on(host, f"cat {AGENT}/environ {AGENT}/cmdline").split("\0"))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-OUTPUT_MARK = "steersman-output-begins"
+OUTPUT_MARK = "steersman-output-boundary"
 
 
 def parse(_context: click.Context, _parameter: click.Parameter, command: str | None) -> list[str]:
@@ -27,9 +27,9 @@ def for_host(command: Sequence[str], name: str, address: str) -> list[str]:
 
 
 def marked(script: str) -> str:
-    """Return a script whose output `own_output` can tell from that of a login script, such as .bashrc."""
-    return f"echo {OUTPUT_MARK}; {script}"
+    """Return a script whose output `own_output` can tell from what the shell prints at login and logout."""
+    return f"echo {OUTPUT_MARK}; trap 'echo {OUTPUT_MARK}' EXIT; {script}"
 
 
 def own_output(output: str) -> str:
-    return output.split(f"{OUTPUT_MARK}\n", 1)[-1]
+    return output.split(f"{OUTPUT_MARK}\n", 1)[-1].partition(OUTPUT_MARK)[0]

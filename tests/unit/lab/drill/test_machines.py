@@ -1,6 +1,9 @@
 from unittest.mock import Mock
 
+import pytest
+
 from lab.drill.machines import Machines
+from lab.topology import LabError
 from steersman.v1 import cluster_pb2 as pb
 
 
@@ -18,6 +21,8 @@ def test_ipv6_hosts_are_split_with_ipv6_rules(monkeypatch):
 def test_the_output_of_a_login_script_is_ignored():
     client = Mock(list=lambda _kind: [])
     client.cluster_status().members = []
-    machines = Machines("test", client, ["sh", "-c", "echo Welcome to {name}; sh -e"], 1)
+    machines = Machines("test", client, ["sh", "-c", "echo Welcome to {name}; sh -e && echo Goodbye"], 1)
     machines._addresses["a"] = ""
-    assert machines.uptime("a") > 0
+    assert machines._run_on("a", "printf own", "exit 0") == "own"
+    with pytest.raises(LabError, match="exit code 3"):
+        machines._run_on("a", "(exit 3)", "true")
