@@ -23,6 +23,7 @@ def _config_maps(steer, namespace):
         ("-n {namespace}", 0, []),
         ("-l app=web", 0, ["db"]),
         ("-l app=other", 0, ["db", "web"]),
+        ("--field-selector metadata.name=web", 1, ["db", "web"]),
         ("-n default", 1, ["db", "web"]),
         ("configmap/web", 1, ["db", "web"]),
     ],
@@ -46,3 +47,9 @@ def test_a_json_patch_is_never_sent_twice(steer, cluster, monkeypatch):
     monkeypatch.setattr(transport, "unary", AsyncMock(wraps=transport.unary))
     steer("""patch configmap web --type json -p '[{"op": "remove", "path": "/metadata/labels"}]'""")
     assert transport.unary.call_args.kwargs.get("idempotent") is False
+
+
+@pytest.mark.parametrize("command", ["patch -p {}", "autoscale --max 2", "expose"])
+def test_other_commands_refuse_a_conflicting_namespace_or_a_name(steer, command):
+    assert "does not match the namespace" in steer(f"{command} -f app.json -n default", 1)
+    assert "specify" in steer(f"{command} -f app.json configmap/web", 1)

@@ -11,8 +11,9 @@ from steersman.client import AsyncClient
 from steersman.manifests import manifests
 from steersman.texts import SIZE_LIMIT, decoded
 from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import files_option, recursive_option
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target
 
@@ -93,7 +94,7 @@ def patch(
 
     async def work(client: AsyncClient) -> int:
         if files:
-            selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
+            selected, _ = await select_manifests(session, client, what, {"files": files, "recursive": recursive})
         else:
             target, name = await single_target(session, client, what)
             selected = [(Target(target.info, (name,)), namespace_for(target.info, session))]

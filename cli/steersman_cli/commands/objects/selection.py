@@ -73,7 +73,9 @@ async def select_manifests(
         raise click.ClickException(
             "when paths, URLs, or stdin is provided as input, you may not specify resource arguments as well"
         )
-    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options["selector"])
+    if options.get("field_selector"):
+        raise click.ClickException("--field-selector cannot be combined with -f or -k: use -l, or name the objects")
+    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options.get("selector", ""))
     selected = await targets_of(session, client, manifests)
     for manifest, (_, namespace) in zip(manifests, selected, strict=True):
         if namespace:

@@ -9,8 +9,9 @@ import click
 from steersman import quantity
 from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import files_option, recursive_option
 from steersman_cli.framework.session import Session, Target, targets
 
 API_VERSION, KIND = "autoscaling/v2", "HorizontalPodAutoscaler"
@@ -102,7 +103,7 @@ async def _workloads(
 ) -> list[tuple[Target, str]]:
     """Return the workloads to autoscale. Each must exist and have a scale subresource."""
     if files:
-        selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
+        selected, _ = await select_manifests(session, client, what, {"files": files, "recursive": recursive})
         workloads = [(target, target.names[0]) for target, _ in selected]
     else:
         workloads = [(target, name) for target in await targets(session, client, what) for name in target.names]

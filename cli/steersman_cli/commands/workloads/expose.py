@@ -10,8 +10,9 @@ from steersman.client import AsyncClient
 from steersman.manifests import Document
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.generators.services import target_port
+from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import files_option, recursive_option
 from steersman_cli.framework.options import parse_pairs
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
@@ -136,7 +137,9 @@ def expose(
 
     async def work(client: AsyncClient) -> None:
         if files:
-            selected = await targets_of(session, client, read_manifests(files, recursive=options["recursive"]))
+            selected, _ = await select_manifests(
+                session, client, what, {"files": files, "recursive": options["recursive"]}
+            )
         else:
             selected = [
                 (target, namespace_for(target.info, session)) for target in await targets(session, client, what)
