@@ -349,7 +349,7 @@ class VolumeRestorer:
 
     async def _create_volume(self, saved: SavedVolume, claim: Document, *, is_own_copy: bool) -> str:
         name = claim["spec"]["volumeName"]
-        if not is_own_copy and await or_none(self.client.get(trash.TrashedVolume.PLURAL, name)):
+        if not is_own_copy and await or_none(self.client.get(trash.TrashedVolume.PLURAL, name)) is not None:
             raise BackupError(
                 f"the claim names the volume {name}, which is in the trash and may have newer data than the backup: see "
                 "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
