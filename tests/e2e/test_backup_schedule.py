@@ -132,7 +132,7 @@ def test_a_restored_cluster_is_suspended_until_it_gets_its_own_schedule(director
         ssh = directory / "ssh"
         port = (ssh / "known_hosts").read_text().split()[0].rpartition(":")[2]
         server = ("--repo", f"sftp://backups@127.0.0.1:{port}/{ssh}/sftp", "--ssh-key", str(ssh / "user"))
-        assert "Host key verification failed" in refusal(lab, *server, "--ssh-known-hosts", str(ssh / "user.pub"))
+        assert "host key" in refusal(lab, *server, "--ssh-known-hosts", str(ssh / "user.pub")).lower()
         lab.steer(*SET, *server, "--ssh-known-hosts", str(ssh / "known_hosts"))
         manual = json.loads(lab.steer("backup", "create", "--repo", str(ssh / "sftp"), "-o", "json"))["id"]
         for path in (ssh / "sftp").rglob("*"):

@@ -44,6 +44,8 @@ NO_REPOSITORY: Final = re.compile(
     "unable to open config file.{0,1000}(no such file|does not exist|cannot find)", re.IGNORECASE
 )
 NO_KEY: Final = "wrong password or no key found"
+NO_SFTP: Final = "unable to start the sftp session"
+SSH_MESSAGE: Final = "subprocess ssh:"
 STACK_FRAME: Final = re.compile(r"(github\.com/|golang\.org/|runtime\.|main\.)\S+$|\S+\.(go|s):\d+$")
 STOP_S: Final = 10.0  # how long an interrupted restic may take to remove its lock
 ERROR_LINES: Final = 12
@@ -248,6 +250,8 @@ class Restic:
                 f"{failure}. Add space there, or delete old backups with `steer backup prune --keep N`, which needs a "
                 "few megabytes itself. Never delete files inside the repository"
             )
+        if NO_SFTP in reason and SSH_MESSAGE not in reason:  # restic loses the message if ssh exits quickly
+            failure += ". Check that the server is reachable, that its host key is known, and that it accepts your key"
         return ResticError(failure)
 
     def _read_messages(self, stream: IO[bytes], messages: deque[str]) -> None:

@@ -290,3 +290,9 @@ def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: 
         os.pwrite(file.fileno(), b"bit rot", 1000)
     with pytest.raises(BackupError, match="No backup was deleted"):
         pruning.prune(restic, 1, NOW, dry_run=False, claims={"first": [claim]})
+
+
+def test_an_ssh_failure_without_a_message_says_what_to_check(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", "only a test")
+    with pytest.raises(BackupError, match="host key is known"):
+        Restic("sftp:127.0.0.1:/backups", flags=["--option=sftp.command=false"]).ensure_repository()
