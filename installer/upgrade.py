@@ -277,8 +277,11 @@ def hosts_in_order(client: Client, *, rollback: bool) -> dict[str, str]:
         raise InstallError(
             f"nothing was changed, because these hosts are unhealthy: {', '.join(dict.fromkeys(unhealthy))}"
         )
-    leader_last = sorted(members.members, key=lambda other: other.name == members.leader)
-    hosts = {other.name: host_of(other.grpc_address) for other in leader_last}
+    ordered = sorted(members.members, key=lambda other: other.name == members.leader)
+    with suppress(ApiError):  # an interrupted member still holds the Lease, so it must go before the others
+        holder = client.get(Lease, LEASE, LEASE_NAMESPACE).spec.holder_identity
+        ordered.sort(key=lambda other: other.name != holder, reverse=rollback)
+    hosts = {other.name: host_of(other.grpc_address) for other in ordered}
     hosts |= {node.name: node.internal_ip for node in nodes}
     return dict(reversed(hosts.items())) if rollback else hosts
 
