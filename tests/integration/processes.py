@@ -10,6 +10,7 @@ import os
 import signal
 import subprocess
 from collections.abc import Sequence
+from functools import partial
 from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,10 +22,13 @@ _PREPARED = multiprocessing.get_context("forkserver")
 _PREPARED.set_forkserver_preload([__name__, "tests.integration.preloaded"])
 
 
-def _run(argv: list[str], stdout: str, stderr: str) -> None:
+def _run(argv: list[str], stdout: str, stderr: str, **raft: int) -> None:
     """Be `steer-control`."""
     from control.main import main
+    from control.member import storage
 
+    if raft:
+        storage.RaftConfig = partial(storage.RaftConfig, **raft)
     for number, path, mode in ((0, os.devnull, "rb"), (1, stdout, "ab"), (2, stderr, "ab")):
         with open(path, mode) as file:  # noqa: PTH123
             os.dup2(file.fileno(), number)
@@ -71,9 +75,10 @@ class MemberProcess:
             *("--grpc-listen", self.grpc, "--rest-listen", self.rest, "--bootstrap-listen", self.bootstrap, *more),
         ]
 
-    def start(self, *more: str) -> None:
+    def start(self, *more: str, **raft: int) -> None:
+        """Start with more flags, and with fields of `RaftConfig` that have no flag."""
         self._process = _PREPARED.Process(
-            target=_run, args=(self.argv(*more), str(self.log), str(self.log)), daemon=True
+            target=_run, args=(self.argv(*more), str(self.log), str(self.log)), kwargs=raft, daemon=True
         )
         self._process.start()
 

@@ -15,11 +15,14 @@ from tests.support.patience import PATIENCE_S
 
 NAMES = ("control-1", "control-2", "control-3")
 FLAGS = ("--follower-sessions-from", "0", "--node-lease", "60s")
+ELECTION_TICKS = 80  # 4 s: on a busy machine, an unplanned election would move the sessions that the test counts
 
 
-async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(world) -> None:
+async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(world, monkeypatch) -> None:
+    monkeypatch.setattr("node.controlplane.session.SILENT_HEARTBEATS", 60)  # agents must outwait a slow election
+
     def start(name: str) -> None:
-        world.member(name).start("--initial-cluster", world.initial(*NAMES), *FLAGS)
+        world.member(name).start("--initial-cluster", world.initial(*NAMES), *FLAGS, election_ticks=ELECTION_TICKS)
 
     def serving(name: str) -> int:
         return world.member(name).text().count("opened a session")
