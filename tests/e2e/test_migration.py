@@ -24,6 +24,7 @@ from lab import images
 from steersman.clock import SystemEntropy
 from steersman_cli.images.archives import ArchiveWriter
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
+from steersman_cli.migration.reader import READER_LABEL
 from steersman_common.images.reference import parse
 from tests.e2e.advice import follow
 from tests.e2e.backup import IMAGE, PSQL, postgres_image
@@ -98,6 +99,11 @@ class KubectlNamespace:
     def get(self, kinds: str) -> list[Document]:
         return json.loads(self.run(f"kubectl get {kinds} -o json"))["items"]
 
+    def remaining_pods(self) -> list[str]:
+        """Name all pods except terminating readers, which a migration does not wait for."""
+        pods = [pod["metadata"] for pod in self.get("pods")]
+        return [pod["name"] for pod in pods if not ("deletionTimestamp" in pod and READER_LABEL in pod["labels"])]
+
     def shell(self, script: str) -> str:
         self.run("kubectl rollout status deployment/files --timeout=180s")
         return self.run("kubectl exec deployment/files -- bash -ec", script)
@@ -163,7 +169,7 @@ def test_postgresql_moves_with_all_rows_and_helm_upgrades_it_in_both_clusters(la
         assert old.namespace not in lab.steer("get", "namespaces")
 
         steer(lab, old.migrate())
-        assert not old.get("pods")
+        assert not old.remaining_pods()
         assert "helm-db" not in new.run("kubectl get serviceaccounts,clusterrolebindings")
         new.run(f"helm upgrade db {SAMPLES}/postgres --set connections=33 --wait")
         assert (new.sql(ROWS), new.sql("show max_connections")) == (rows, "33\n")
@@ -195,7 +201,7 @@ def test_files_keep_their_metadata_and_all_kinds_of_writers_stop(lab: Lab) -> No
         assert specs(old) == before
 
         assert "instead of 10Mi" in steer(lab, old.migrate())
-        assert not old.get("pods")
+        assert not old.remaining_pods()
         assert new.shell(LISTING) == listing
         assert int(new.shell("du -k /data/sparse").split()[0]) < 100
         assert specs(new) == before
@@ -235,7 +241,7 @@ def test_a_killed_migration_continues_and_keeps_newer_data(lab: Lab) -> None:
 
             def state() -> object:
                 assert new.shell("cat /data/rows").split() == expected
-                assert not old.get("pods")
+                assert not old.remaining_pods()
                 assert "Orphaned" not in lab.steer("volume", "list")
                 steer(lab, old.migrate("--restart-source"))
                 return [[w["spec"]["replicas"] for w in c.get("deployments")] for c in (old, new)], len(
