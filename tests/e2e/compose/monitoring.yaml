@@ -10,6 +10,6 @@ services:
   prometheus:
     build: service
     user: "65534:65534"
-    tmpfs: [/www]
+    tmpfs: ["/www:exec"]
     environment: {NAME: prometheus, SAYS: /rules}
     configs: [rules]
