@@ -39,7 +39,9 @@ def run(topology: Topology, client: Client, namespace: str, image: str, progress
     nodes = [host for host in topology.hosts if host.role == "node" and hosts.state(topology, host) == "running"]
     if not nodes:
         raise LabError("the drill needs a running node: see `steer lab status`")
-    node = min(nodes, key=lambda host: faults.state_bytes(topology, host))
+    node = min(
+        nodes, key=lambda host: (bool(filldisk.obstacle(topology, client, host)), faults.state_bytes(topology, host))
+    )
 
     def counts() -> list[bytes]:
         return b"".join(client.logs(pb.LogsRequest(namespace=namespace, pod="db"))).split()
@@ -97,8 +99,8 @@ def run(topology: Topology, client: Client, namespace: str, image: str, progress
         ),
     )
     client.delete("pods", "db", namespace)
-    if faults.state_bytes(topology, node) > faults.MAX_STATE_BYTES:
-        fault += f"; its disk is not filled, because it holds more than {faults.MAX_STATE_BYTES >> 20} MiB"
+    if obstacle := filldisk.obstacle(topology, client, node):
+        fault += f"; its disk is not filled, because {obstacle}"
         progress(fault)
     else:
         fault += ", and another pod fills its disk"

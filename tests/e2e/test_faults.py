@@ -19,6 +19,7 @@ from control.controllers.nodes.nodelifecycle import LEASE_S
 from lab import faults, hosts
 from steersman import ApiError, Client
 from steersman.types import Node, Pod
+from steersman_common.trash import TRASHED, TrashedVolume
 from tests.e2e.labs import assert_nothing_left, raised
 from tests.e2e.outages import Outages
 from tests.e2e.raised import STEER, Lab, deployment, eventually, pod, service, uptime, visitor
@@ -376,3 +377,23 @@ def test_a_node_that_lost_a_volume_does_not_replace_it_with_an_empty_one(lab: La
 def test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone(lab: Lab) -> None:
     verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
     assert [promise["kept"] for promise in verdict["promises"]] == [True] * 8, verdict
+
+
+def test_the_drill_fills_no_disk_that_holds_a_users_trash(lab: Lab, namespace: str) -> None:
+    def trash() -> list[str]:
+        return [item.state for item in lab.client.list(TrashedVolume).items if item.spec.namespace == namespace]
+
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
+    for node in lab.nodes:
+        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": node}, "spec": spec}
+        user = pod(node)
+        user["spec"]["nodeSelector"] = {"kubernetes.io/hostname": node}
+        user["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": node}}]
+        lab.apply(claim, user, namespace=namespace)
+    lab.wait_ready(namespace, *lab.nodes)
+    lab.steer("delete", "pods,persistentvolumeclaims", "--all", "-n", namespace)
+    eventually(lambda: trash() == [TRASHED] * len(lab.nodes), "each node has trash")
+
+    verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
+    assert trash() == [TRASHED] * len(lab.nodes)
+    assert f"its disk is not filled, because that could erase {namespace}/node-" in verdict["fault"]
