@@ -211,6 +211,38 @@ async def targets_of(session: Session, client: AsyncClient, manifests: Iterable[
     return targets
 
 
+async def select_manifests(
+    session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any], *, only_warn: bool = False
+) -> tuple[list[tuple[Target, str]], tuple[str, ...]]:
+    """Return the objects of -f, and the source of each.
+
+    Raises:
+        click.ClickException: other arguments conflict. Commands that change nothing pass `only_warn`, because
+            scripts rely on earlier releases, which ignored such arguments.
+    """
+    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options.get("selector", ""))
+    selected = await targets_of(session, client, manifests)
+    try:
+        _check_no_other_selection(what, options)
+        for manifest, (_, namespace) in zip(manifests, selected, strict=True):
+            if namespace:
+                check_namespace(session, manifest.document)
+    except click.ClickException as conflict:
+        if not only_warn:
+            raise
+        print_warnings([f"ignoring an argument: {conflict.message}"])
+    return selected, tuple(manifest.source for manifest in manifests)
+
+
+def _check_no_other_selection(what: tuple[str, ...], options: dict[str, Any]) -> None:
+    if what:
+        raise click.ClickException(
+            "when paths, URLs, or stdin is provided as input, you may not specify resource arguments as well"
+        )
+    if options.get("field_selector"):
+        raise click.ClickException("--field-selector cannot be combined with -f or -k: use -l, or name the objects")
+
+
 def check_namespace(session: Session, document: dict[str, Any]) -> None:
     """Raise click.ClickException if an object's namespace conflicts with --namespace."""
     stated = (document.get("metadata") or {}).get("namespace")

@@ -53,3 +53,12 @@ def test_a_json_patch_is_never_sent_twice(steer, cluster, monkeypatch):
 def test_other_commands_refuse_a_conflicting_namespace_or_a_name(steer, command):
     assert "does not match the namespace" in steer(f"{command} -f app.json -n default", 1)
     assert "specify" in steer(f"{command} -f app.json configmap/web", 1)
+
+
+@pytest.mark.parametrize("command", ["get", "describe"])
+@pytest.mark.parametrize("ignored", ["-n default", "configmap/web"])
+def test_commands_that_only_read_warn_about_an_ignored_argument(steer, command, ignored):
+    assert "Warning" not in steer(f"{command} -f app.json")
+    output = steer(f"{command} -f app.json {ignored}")
+    assert "Warning: ignoring an argument" in output
+    assert {"db", "web"} <= set(output.replace("/", " ").split())

@@ -10,9 +10,10 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman_cli.commands.objects.selection import Selection, select_manifests, select_objects, selection_options
+from steersman_cli.commands.objects.selection import Selection, select_objects, selection_options
 from steersman_cli.formats.documents import output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context
+from steersman_cli.framework.manifests import select_manifests
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target, qualified

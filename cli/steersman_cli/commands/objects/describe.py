@@ -7,7 +7,7 @@ import click
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.descriptions import description
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.session import Session, namespace_for, targets
 
 
@@ -37,7 +37,8 @@ def describe(
 
     async def work(client: AsyncClient) -> None:
         if files:
-            selected = await targets_of(session, client, read_manifests(files, recursive=recursive, selector=selector))
+            given = {"files": files, "recursive": recursive, "selector": selector}
+            selected, _ = await select_manifests(session, client, what, given, only_warn=True)
         else:
             named_targets = await targets(session, client, what)
             selected = [

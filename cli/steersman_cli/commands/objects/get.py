@@ -16,7 +16,7 @@ from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors
-from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.output import headers_option, print_rows, rows_of
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
@@ -79,8 +79,8 @@ def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recu
 
     async def work(client: AsyncClient) -> int:
         if files:
-            manifests = read_manifests(files, recursive=recursive, selector=options["selector"])
-            selection = await targets_of(session, client, manifests)
+            given = options | {"files": files, "recursive": recursive}
+            selection, _ = await select_manifests(session, client, what, given, only_warn=True)
         else:
             selection = await _selected_targets(session, client, what, options)
         return await print_objects(session, client, selection, options)

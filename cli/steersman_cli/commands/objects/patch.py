@@ -11,9 +11,8 @@ from steersman.client import AsyncClient
 from steersman.manifests import manifests
 from steersman.texts import SIZE_LIMIT, decoded
 from steersman.v1 import objects_pb2 as pb
-from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
-from steersman_cli.framework.manifests import files_option, recursive_option
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target
 

@@ -8,13 +8,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.get import all_namespaces_option, fields_option, selector_option
-from steersman_cli.framework.manifests import (
-    check_namespace,
-    files_option,
-    read_manifests,
-    recursive_option,
-    targets_of,
-)
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
 
@@ -63,24 +57,6 @@ async def select_objects(
             metadata = document["metadata"]
             selected.append((Target(target.info, (metadata["name"],)), metadata.get("namespace", "")))
     return selected
-
-
-async def select_manifests(
-    session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any]
-) -> tuple[Selection, tuple[str, ...]]:
-    """Return the objects of -f, and the source of each. Raises click.ClickException if other arguments conflict."""
-    if what:
-        raise click.ClickException(
-            "when paths, URLs, or stdin is provided as input, you may not specify resource arguments as well"
-        )
-    if options.get("field_selector"):
-        raise click.ClickException("--field-selector cannot be combined with -f or -k: use -l, or name the objects")
-    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options.get("selector", ""))
-    selected = await targets_of(session, client, manifests)
-    for manifest, (_, namespace) in zip(manifests, selected, strict=True):
-        if namespace:
-            check_namespace(session, manifest.document)
-    return selected, tuple(manifest.source for manifest in manifests)
 
 
 def split_changes(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:

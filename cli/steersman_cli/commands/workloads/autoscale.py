@@ -9,9 +9,8 @@ import click
 from steersman import quantity
 from steersman._document import Document
 from steersman.client import AsyncClient
-from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
-from steersman_cli.framework.manifests import files_option, recursive_option
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.session import Session, Target, targets
 
 API_VERSION, KIND = "autoscaling/v2", "HorizontalPodAutoscaler"

@@ -10,9 +10,8 @@ from steersman.client import AsyncClient
 from steersman.manifests import Document
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.generators.services import target_port
-from steersman_cli.commands.objects.selection import select_manifests
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
-from steersman_cli.framework.manifests import files_option, recursive_option
+from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.options import parse_pairs
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
