@@ -7,7 +7,7 @@ of its intents succeed. The next reconciliation of the same key receives the `Fa
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypedDict, Unpack
 
 from steersman.errors import ApiError
 from steersman.types import KubeObject
@@ -57,6 +57,22 @@ class Apply:
         return str(self.document["kind"])
 
 
+class _Events(TypedDict, total=False):
+    done: RecordEvent | None
+    failed: RecordEvent | None
+
+
+class _PatchOptions(_Events, total=False):
+    format: str
+    subresource: str
+
+
+class _DeleteOptions(_Events, total=False):
+    revision: int
+    grace: int | None
+    propagation: str
+
+
 @dataclass(frozen=True, slots=True)
 class Patch:
     """Patch an object. `uid` and `revision` are optional preconditions."""
@@ -73,7 +89,7 @@ class Patch:
     failed: RecordEvent | None = None
 
     @classmethod
-    def of(cls, obj: KubeObject, patch: Any, *, if_unchanged: bool = False, **options: Any) -> Patch:
+    def of(cls, obj: KubeObject, patch: Any, *, if_unchanged: bool = False, **options: Unpack[_PatchOptions]) -> Patch:
         """Patch `obj`, but no later object with its name. With `if_unchanged`, patch only this version of it."""
         revision = obj.metadata.resource_version if if_unchanged else ""
         return cls(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=revision, **options)
@@ -117,7 +133,7 @@ class Delete:
     failed: RecordEvent | None = None
 
     @classmethod
-    def of(cls, obj: KubeObject, **options: Any) -> Delete:
+    def of(cls, obj: KubeObject, **options: Unpack[_DeleteOptions]) -> Delete:
         """Delete `obj`, but no later object with its name."""
         return cls(type(obj), obj.name, obj.namespace, obj.uid, **options)
 
