@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from lab.drill.hosts import Hosts
+from lab.drill.trash import trash_at_risk
 from lab.topology import LabError
 from steersman import ApiError, Client
 
@@ -92,6 +93,8 @@ def _slow_disk(scene: Scene) -> Iterator[str]:
 @contextmanager
 def _full_disk(scene: Scene) -> Iterator[str]:
     _require_embedded_store(scene.client)
+    if risk := trash_at_risk(scene.client, scene.leader):
+        raise LabError(f"the disk of {scene.leader} was not filled, because {risk}")
     with scene.hosts.disk(scene.leader) as filled:
         scene.lead()
         with filled():

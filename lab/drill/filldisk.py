@@ -7,11 +7,11 @@ The node's power is cut before and after. The rows are checked last, so they mus
 from __future__ import annotations
 
 import hashlib
-import re
 from typing import Final
 
 from lab import faults
-from lab.drill.lostdisk import CLAIM, CLOCK, POD, database, eventually
+from lab.drill.lostdisk import CLOCK, POD, database, eventually
+from lab.drill.trash import trash_at_risk
 from lab.drill.verdict import Promise
 from lab.topology import Host, LabError, Topology
 from steersman import Client
@@ -19,11 +19,9 @@ from steersman._document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
-from steersman_common.trash import TrashedVolume
 
 DISK_HEADROOM_BYTES: Final = 200 << 20  # well above a lab's eviction threshold
 ROW_BYTES: Final = 4096
-DRILL_CLAIM: Final = re.compile(rf"drill-[a-z0-9]{{6}}/{CLAIM}")  # what earlier drills left in the trash
 # At each start, the script prints the checksum of every row. Then it adds rows, and acknowledges each one after its
 # fsync.
 WRITER: Final = f"""
@@ -54,10 +52,7 @@ def obstacle(topology: Topology, client: Client, node: Host) -> str:
     """Return why the node's disk must not be filled, or "" if it may be."""
     if faults.state_bytes(topology, node) > faults.MAX_STATE_BYTES:
         return f"it holds more than {faults.MAX_STATE_BYTES >> 20} MiB"
-    for trashed in client.list(TrashedVolume).items:
-        if trashed.spec.node == node.name and not DRILL_CLAIM.fullmatch(trashed.claim):
-            return f"that could erase {trashed.claim or trashed.name} from its trash (see `steer volume list`)"
-    return ""
+    return trash_at_risk(client, node.name)
 
 
 def intact_rows(log: list[list[str]]) -> set[int]:

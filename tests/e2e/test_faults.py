@@ -397,3 +397,4 @@ def test_the_drill_fills_no_disk_that_holds_a_users_trash(lab: Lab, namespace: s
     verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
     assert trash() == [TRASHED] * len(lab.nodes)
     assert f"its disk is not filled, because that could erase {namespace}/node-" in verdict["fault"]
+    lab.steer("delete", "trashedvolumes", "--field-selector", f"spec.namespace={namespace}")

@@ -1,0 +1,29 @@
+"""Protects users' trash from the drills that fill a disk: a node that is short of space erases its trash."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from lab.drill.lostdisk import CLAIM
+from steersman import ApiError, Client
+from steersman_common.trash import TrashedVolume
+
+DRILL_CLAIM: Final = re.compile(rf"drill-[a-z0-9]{{6}}/{CLAIM}")  # what earlier drills left in the trash
+
+
+def trash_at_risk(client: Client, host: str) -> str:
+    """Describe what filling a host's disk could erase, or return "" if there is nothing. Raises ApiError."""
+    try:
+        trash = client.list(TrashedVolume).items
+    except ApiError as error:
+        if error.reason == "NotFound":  # the cluster's version has no trash
+            return ""
+        raise
+    for trashed in trash:
+        if trashed.spec.node == host and not trashed.deleting and not DRILL_CLAIM.fullmatch(trashed.claim):
+            return (
+                f"that could erase {trashed.claim or trashed.name} from its trash. "
+                f"First restore or erase the trashed volumes of `steer volume list --node {host}`"
+            )
+    return ""
