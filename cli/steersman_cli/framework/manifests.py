@@ -220,27 +220,27 @@ async def select_manifests(
         click.ClickException: other arguments conflict. Commands that change nothing pass `only_warn`, because
             scripts rely on earlier releases, which ignored such arguments.
     """
-    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options.get("selector", ""))
-    selected = await targets_of(session, client, manifests)
-    try:
-        _check_no_other_selection(what, options)
-        for manifest, (_, namespace) in zip(manifests, selected, strict=True):
-            if namespace:
-                check_namespace(session, manifest.document)
-    except click.ClickException as conflict:
-        if not only_warn:
-            raise
-        print_warnings([f"ignoring an argument: {conflict.message}"])
-    return selected, tuple(manifest.source for manifest in manifests)
-
-
-def _check_no_other_selection(what: tuple[str, ...], options: dict[str, Any]) -> None:
-    if what:
+    if only_warn:
+        watching = options.get("watch") or options.get("watch_only")  # a watch applies the field selector
+        unused = [*what, *(["--field-selector"] if options.get("field_selector") and not watching else [])]
+        print_warnings(f"{word} is ignored, because the manifests select the objects" for word in unused)
+    elif what:
         raise click.ClickException(
             "when paths, URLs, or stdin is provided as input, you may not specify resource arguments as well"
         )
-    if options.get("field_selector"):
+    elif options.get("field_selector"):
         raise click.ClickException("--field-selector cannot be combined with -f or -k: use -l, or name the objects")
+    manifests = read_manifests(options["files"], recursive=options["recursive"], selector=options.get("selector", ""))
+    selected = await targets_of(session, client, manifests)
+    for manifest, (_, namespace) in zip(manifests, selected, strict=True):
+        try:
+            if namespace:
+                check_namespace(session, manifest.document)
+        except click.ClickException:
+            if not only_warn:
+                raise
+            print_warnings([f"-n is ignored for {manifest.name}, whose manifest has the namespace {namespace}"])
+    return selected, tuple(manifest.source for manifest in manifests)
 
 
 def check_namespace(session: Session, document: dict[str, Any]) -> None:

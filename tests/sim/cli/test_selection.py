@@ -60,5 +60,5 @@ def test_other_commands_refuse_a_conflicting_namespace_or_a_name(steer, command)
 def test_commands_that_only_read_warn_about_an_ignored_argument(steer, command, ignored):
     assert "Warning" not in steer(f"{command} -f app.json")
     output = steer(f"{command} -f app.json {ignored}")
-    assert "Warning: ignoring an argument" in output
+    assert f"Warning: {ignored.split()[0]} is ignored" in output
     assert {"db", "web"} <= set(output.replace("/", " ").split())
