@@ -157,6 +157,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     real = loop.run_until_complete(made())
     what, act = something(dice, names, objects)
     before = present()
+    later_seed = f"{seed} later"  # the first seed would repeat the UIDs of existing pods
 
     # first on a copy …
     fork_clock = ManualClock(clock.now())
@@ -165,7 +166,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     async def predict() -> pb.Forecast:
         simulation = Simulation(Start(ADMIN, clock.now(), real.store.revision), fork_clock)
         await simulation.begin(chunks_of(list(before.values()), real.store.revision, clock.now()))
-        simulation.cluster.entropy._random.seed(seed)
+        simulation.cluster.entropy._random.seed(later_seed)
         copy = Copy(real.client, Direct(simulation))  # type: ignore[arg-type]
         await tried(act, copy.client, copy.kill_nodes)
         found = await copy.foretell()
@@ -179,7 +180,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
         async def kill(node: str) -> None:
             real.nodes.alive.discard(node)
 
-        real.entropy._random.seed(seed)
+        real.entropy._random.seed(later_seed)
         await tried(act, real.client, kill)
         await real.settle()
         await real.stop()
