@@ -132,7 +132,9 @@ def normalized(found: pb.Forecast) -> dict[str, Counter[Any]]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_what_is_foretold_is_what_happens(seed: int) -> None:
+def test_what_is_foretold_is_what_happens(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A pod's UID decides between equally good nodes, and no forecast can know it.
+    monkeypatch.setattr("control.scheduler.decide._break_tie", lambda marks, tied, _: int(tied[marks[tied].argmin()]))
     dice = random.Random(seed)
     clock = ManualClock()
     loop = SimulatedLoop(clock)
