@@ -33,6 +33,8 @@ example = functools.cache(example_of)
 class Command(NamedTuple):
     text: str
     run: Callable[[UndoCluster], Awaitable[int]]
+    owner: str = ""
+    dependents: tuple[tuple[str, str], ...] = ()
 
 
 def instance(version: str, plural: str, namespace: str, number: int) -> Document:
@@ -54,6 +56,10 @@ def instance(version: str, plural: str, namespace: str, number: int) -> Document
 def address(document: Document) -> tuple[str, str]:
     metadata = document["metadata"]
     return f"{document['apiVersion']}/{document['kind']}", f"{metadata.get('namespace', '')}/{metadata['name']}"
+
+
+def names(world: UndoCluster) -> set[str]:
+    return {address(document)[1] for document in world.objects().values()}
 
 
 def random_command(dice: random.Random, world: UndoCluster, number: int) -> Command:
@@ -112,13 +118,16 @@ def random_creation(dice: random.Random, user: str, objects: list[Document], num
         await world.settle()
         return first
 
-    return Command(f"{user} creates {list(map(address, documents))}, owned by {owner}", run)
+    text = f"{user} creates {list(map(address, documents))}, owned by {owner}"
+    dependents = tuple(address(each) for each in documents if each["metadata"].get("namespace") == namespace)
+    return Command(text, run, owner[1], dependents) if owner else Command(text, run)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
     dice = random.Random(seed)
     history = [Command("setup", lambda world: world.apply(manifest("Namespace", "apart")))]
+    names_before_undo: set[str] = set()
 
     async def undo_one(world: UndoCluster) -> dict[str, Document] | None:
         await history[0].run(world)
@@ -129,6 +138,7 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
             changes.append((command, await command.run(world), world.objects().keys() - existing))
             print(changes[-1][1], command.text)
         await world.cluster.settle(15)
+        names_before_undo.update(names(world))
         for command, revision, created in dice.sample(changes, len(changes)):
             before = world.objects()
             if (
@@ -152,6 +162,10 @@ def test_a_change_is_undone_exactly_or_not_at_all(seed: int) -> None:
         for command in history:
             with suppress(ApiError):
                 await command.run(world)
+            # Undoing an owner's creation does not bring back the dependents that were already deleted with it.
+            for kind, name in command.dependents:
+                if command.owner not in names(world) and name in names(world) - names_before_undo:
+                    await world.delete(kind, name, USERS[0])
         await world.cluster.settle(15)
         return world.contents()
 
