@@ -65,21 +65,38 @@ class SimulatedTransport:
     def __init__(self, stream: Duplex) -> None:
         self._stream = stream
         self._turn = asyncio.Lock()
+        self._changes = 0  # the number of responses during which the cluster changed
+        self._paused_s = 0.0
 
     async def ask(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
         """Send a request after all earlier requests have finished. Raises ApiError."""
         async with self._turn:
-            await self._stream.send(request)
-            response: pb.SimulationResponse | None = await self._stream.receive()
+            return await self._exchange(request)
+
+    async def _exchange(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
+        await self._stream.send(request)
+        response: pb.SimulationResponse | None = await self._stream.receive()
         if response is None:
             raise ApiError("Expired", "the simulation has ended")
         if response.HasField("error"):
             raise ApiError.from_proto(response.error)
+        if response.changed or request.call.method == "Watch":
+            self._changes += 1
         return response
 
     async def pause(self, seconds: float) -> bool:
-        """See `Simulation.pause`."""
-        return (await self.ask(pb.SimulationRequest(wait=pb.SimulationRequest.Wait(seconds=seconds)))).changed
+        """See `Simulation.pause`.
+
+        The server reports a change only once. So the time and the changes of other tasks' requests count too, from this
+        call until its turn.
+        """
+        changes, until = self._changes, self._paused_s + seconds
+        async with self._turn:
+            remaining = max(until - self._paused_s, 0.0)
+            if remaining or self._changes == changes:
+                await self._exchange(pb.SimulationRequest(wait=pb.SimulationRequest.Wait(seconds=remaining)))
+                self._paused_s = max(self._paused_s, until)
+            return self._changes != changes
 
     async def unary(
         self,

@@ -10,6 +10,7 @@ import random
 import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from typing import Any
 
 import click
@@ -209,3 +210,32 @@ async def test_a_webhook_is_assumed_to_allow_and_the_assumption_is_reported() ->
     (assumption,) = cluster.assumptions
     assert "/check allows every request" in assumption
     await cluster.stop()
+
+
+@pytest.mark.parametrize(("replicas", "min_available", "moved"), [(2, 1, 2), (5, 4, 5), (5, 3, 5), (5, 5, 0)])
+def test_a_drain_waits_for_a_budget_that_several_pods_share(replicas: int, min_available: int, moved: int) -> None:
+    clock, dice = ManualClock(), random.Random(0)
+    application, shared = workload(dice, "web") | {"kind": "Deployment"}, budget(dice, "web")
+    application["spec"]["replicas"], shared["spec"]["minAvailable"] = replicas, min_available
+
+    async def predict() -> pb.Forecast:
+        real = SimulatedCluster(clock=clock, without=TIME_DRIVEN_CONTROLLERS)
+        await real.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
+        await real.start()
+        await real.nodes.add("old", cpu="8")
+        await real.apply(application, shared)
+        await real.settle(10)
+        await real.nodes.add("new", cpu="8")
+        await real.settle(10)
+        await real.stop()
+        simulation = Simulation(Start(ADMIN, clock.now(), real.store.revision), clock)
+        await simulation.begin(chunks_of(list(real.state().values()), real.store.revision, clock.now()))
+        copy = Copy(real.client, Direct(simulation))
+        await tried(lambda client, _: drain_node(client, "old", timeout=0), copy.client, copy.kill_nodes)
+        found = await copy.foretell()
+        await simulation.cluster.stop()
+        return found
+
+    with closing(SimulatedLoop(clock)) as loop:
+        found = loop.run_until_complete(predict())
+    assert (len(found.moved), len(found.refused)) == (moved, replicas - moved)
