@@ -32,7 +32,8 @@ pytestmark = [
 HOSTS = (1, 1)  # both become control hosts
 PACKAGES = ("firewalld", "network-manager", "ufw")
 FEDORA = """
-systemctl start dbus NetworkManager firewalld
+systemctl start dbus firewalld
+systemctl restart NetworkManager  # if it started at boot, it still waits for udev
 firewall-cmd --permanent --zone=home --add-port=1025-65535/tcp
 firewall-cmd --permanent --zone=work --change-interface=eth0
 firewall-cmd --reload
