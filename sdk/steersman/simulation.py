@@ -80,16 +80,14 @@ class SimulatedTransport:
             raise ApiError("Expired", "the simulation has ended")
         if response.HasField("error"):
             raise ApiError.from_proto(response.error)
-        if response.changed or request.call.method == "Watch":
+        if response.changed:
             self._changes += 1
         return response
 
     async def pause(self, seconds: float) -> bool:
-        """See `Simulation.pause`.
-
-        The server reports a change only once. So the time and the changes of other tasks' requests count too, from this
-        call until its turn.
-        """
+        """See `Simulation.pause`."""
+        # The server reports a change only once, so what other tasks see before this one's turn counts too. So does the
+        # time of their pauses.
         changes, until = self._changes, self._paused_s + seconds
         async with self._turn:
             remaining = max(until - self._paused_s, 0.0)
@@ -121,6 +119,8 @@ class SimulatedTransport:
         resumed.CopyFrom(request)
         while True:
             response = await self.unary(service, method, resumed)
+            if resumed.revision and response.events:
+                self._changes += 1
             resumed.revision = response.revision
             yield response
 

@@ -1,5 +1,6 @@
 """Controllers in `simulated_cluster`, and the example."""
 
+import asyncio
 import runpy
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from steersman.controller import Context, controller, manifests
 from steersman.models import Namespace
 from steersman.testing import simulated_cluster
 from tests.sim.sdk.widgets import Widget, widget
+from tests.support.patience import PATIENCE_S
 
 EXAMPLE = Path(__file__).resolve().parents[3] / "examples" / "controller"
 
@@ -62,3 +64,15 @@ def test_an_error_during_a_wait_is_raised_at_the_end() -> None:
 def test_a_wrong_definition_fails_at_once(define: Any, message: str) -> None:
     with pytest.raises((TypeError, ValueError), match=message):
         define()
+
+
+async def test_pauses_can_overlap_with_other_requests_and_be_cancelled():
+    with simulated_cluster(nodes=1) as cluster:
+        client = cluster.async_client
+        async with asyncio.timeout(PATIENCE_S):
+            for _ in range(3):
+                cancelled = asyncio.ensure_future(client.pause(1))
+                await asyncio.sleep(0)
+                cancelled.cancel()
+                node, *_ = await asyncio.gather(client.get("nodes", "node-1"), client.pause(1), client.pause(1))
+                assert node["metadata"]["name"] == "node-1"
