@@ -157,7 +157,11 @@ class Applications:
         failures += [f"node port: {line}" for line in direct.refused] + [f"Ingress: {line}" for line in proxied.refused]
         failures += [line for line in requests if "FAILED" in line and line not in earlier]
         failures += [f"the Secret {name} is lost" for name in (stored | written) - self._stored()]
-        failures += [f"{name} was restarted" for name in containers if after.get(name) != containers[name]]
+        for name, before in containers.items():
+            if after.get(name) != before:
+                events = self.client.list("events", NAMESPACE, fields=f"involvedObject.name={name}")
+                messages = [event.get("message") for event in events]
+                failures.append(f"{name} was restarted: {before} became {after.get(name)}. Its events: {messages}")
         counts = (len(written), direct.answered.total(), proxied.answered.total(), len(requests) - len(earlier))
         print("    {} writes; requests: {} to node ports, {} to Ingresses, {} from pods".format(*counts))
         for item in self.client.list(Pod, NAMESPACE, labels=f"client,client notin (first,{generation})"):
