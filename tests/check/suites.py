@@ -19,7 +19,7 @@ class Suite:
         steps: paths of tests, which pytest runs, and shell commands.
         settings: environment variables without their prefix `STEERSMAN_`. The caller's values take precedence.
         needs: names from `needs.NEEDS`, in addition to those of the marked modules.
-        duration: on two idle cores. Give only a measured figure.
+        duration: on two idle cores. Give only a measured figure, with "<" if the machine was busy.
         tool: a Python, and a requirement that is installed with it and put first on the PATH.
     """
 
@@ -61,6 +61,7 @@ _SUITES = (
         ("scripts/sim --seeds 300", "tests/sim/simulation", "tests/sim/undo"),
         {"FORECASTS": "1000", "UNDO_HISTORIES": "500", "INTERRUPTIONS": "all"},
         needs=(),
+        duration="<57 min",
     ),
     Suite(
         "fuzz",
@@ -85,12 +86,14 @@ _SUITES = (
         "Generated histories of the commands that handle data",
         ("tests/e2e/test_data_histories.py",),
         {"DATA_STEPS": "1000"},
+        duration="<38 min",
     ),
     Suite(
         "ageing",
         "A lab through suspends, clock jumps, reboots and renewals",
         ("tests/e2e/test_ageing.py",),
         {"AGEING": "200", "AGEING_SEED": "3", "AGEING_LIMIT": "60", "E2E_MEMBERS": "3"},
+        duration="<45 min",
     ),
     Suite(
         "why",
@@ -100,12 +103,12 @@ _SUITES = (
     Suite("faults", "Real members under injected faults", ("scripts/faults --minutes 60",), duration="60 min"),
     # Features in labs.
     Suite("outages", "Applications while the cluster's components fail", ("scripts/outages --control 3 --minutes 10",)),
-    Suite("volumes", "Volumes while agents, nodes and disks fail", ("scripts/volume-faults",)),
-    Suite("backup", "Schedules, S3, SFTP, and restores on new hosts"),
-    Suite("migration", "steer migrate from a real Kubernetes"),
-    Suite("postgres", "examples/postgres when its primary loses power"),
-    Suite("certificates", "ACME with pebble, and CA rotation under load"),
-    Suite("dashboard", "The dashboard in a browser, with axe-core"),
+    Suite("volumes", "Volumes while agents, nodes and disks fail", ("scripts/volume-faults",), duration="<9 min"),
+    Suite("backup", "Schedules, S3, SFTP, and restores on new hosts", duration="<24 min"),
+    Suite("migration", "steer migrate from a real Kubernetes", duration="<6 min"),
+    Suite("postgres", "examples/postgres when its primary loses power", duration="<6 min"),
+    Suite("certificates", "ACME with pebble, and CA rotation under load", duration="<11 min"),
+    Suite("dashboard", "The dashboard in a browser, with axe-core", duration="<13 min"),
     Suite("ipv6", "IPv6 and dual stack in namespaces, labs and playbooks"),
     # Other programs.
     Suite(
@@ -125,8 +128,9 @@ _SUITES = (
         "Every kind's JSON compared with kube-apiserver's",
         (f"scripts/compare-apiserver {_APISERVER}", f"scripts/compare-apiserver --ip-families {_APISERVER}"),
         needs=("root", "kube-apiserver"),
+        duration="<1 min",
     ),
-    Suite("nginx", "Envoy compared with nginx for the same Ingresses", ("scripts/compare-nginx",)),
+    Suite("nginx", "Envoy compared with nginx for the same Ingresses", ("scripts/compare-nginx",), duration="<1 min"),
     Suite(
         "compose",
         "All samples, and a comparison with Docker Compose",
@@ -134,12 +138,19 @@ _SUITES = (
         {"COMPOSE": "all"},
     ),
     *(
-        Suite(name, f"Image builds with {name}", ("tests/e2e/test_images.py",), {"BUILDER": name}, ("root", name))
+        Suite(
+            name,
+            f"Image builds with {name}",
+            ("tests/e2e/test_images.py",),
+            {"BUILDER": name},
+            ("root", name),
+            duration="<1 min",
+        )
         for name in ("docker", "podman")
     ),
-    Suite("grafana", "The dashboards against Grafana's schema"),
+    Suite("grafana", "The dashboards against Grafana's schema", duration="<7 min"),
     # Installations on bare hosts, which are namespaces with their own systemd.
-    Suite("cluster", "steer cluster init, join, upgrade and uninstall"),
+    Suite("cluster", "steer cluster init, join, upgrade and uninstall", duration="<57 min"),
     Suite("recovery", "steer cluster recover and restore"),
     Suite("host-networks", "Firewalls, network managers and new addresses"),
     Suite(
@@ -171,11 +182,14 @@ _SUITES = (
         ("cd ansible && ansible-lint --offline",),
         needs=(),
         tool=("python", "ansible-lint"),
+        duration="<2 min",
     ),
-    Suite("install", "Each installation method of the Python package", ("scripts/check-install",)),
+    Suite("install", "Each installation method of the Python package", ("scripts/check-install",), duration="<11 min"),
     Suite("fresh", "./quickstart and ./check on a minimal Debian 12", ("scripts/check-fresh",)),
     # Virtual machines. The scripts install QEMU.
-    Suite("kernel", "IPVS, WireGuard, quotas, NFS, SELinux and power cuts", ("scripts/check-kernel",)),
+    Suite(
+        "kernel", "IPVS, WireGuard, quotas, NFS, SELinux and power cuts", ("scripts/check-kernel",), duration="<43 min"
+    ),
     Suite("host", "Every scenario of the reference host", tuple(f"scripts/check-host {name}" for name in _SCENARIOS)),
     Suite(
         "vm", "The Vagrantfile, and a real vagrant up", ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py")
