@@ -129,6 +129,7 @@ def test_a_replaced_pod_finds_its_data_on_a_drivers_volume(lab: Lab, namespace: 
     with attacher(lab, name):
         lab.wait(DaemonSet, "driver", lambda ds: ds.status.number_available == len(lab.nodes), namespace)
         (first,) = lab.wait_ready(namespace, "db-0")
+        eventually(lambda: lab.log(namespace, "db-0") == ["db-0"], "it has written its line")
         assert (tmp_path / "volume-1" / "log").read_text() == "db-0\n", "the volume is the driver's"
         for node in lab.nodes:
             eventually(lambda node=node: name_at(lab, node, name) == [node], f"{node} tells of its driver")
