@@ -159,7 +159,7 @@ class Applications:
         failures += [f"the Secret {name} is lost" for name in (stored | written) - self._stored()]
         for name, before in containers.items():
             if after.get(name) != before:
-                events = self.client.list("events", NAMESPACE, fields=f"involvedObject.name={name}")
+                events = self.client.list("events", NAMESPACE, fields=f"involvedObject.name={name}", timeout=PATIENCE_S)
                 messages = [event.get("message") for event in events]
                 failures.append(f"{name} was restarted: {before} became {after.get(name)}. Its events: {messages}")
         counts = (len(written), direct.answered.total(), proxied.answered.total(), len(requests) - len(earlier))
