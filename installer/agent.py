@@ -18,10 +18,11 @@ from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
 from steersman import Client
 from steersman.client import AsyncClient
-from steersman.clock import SystemClock
+from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from steersman_common.annotations import AGENT_RESTARTED_AT
 
 CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 SESSION_IS_UP: Final = b"\nsteersman_node_session_up 1"  # in the agent's metrics
@@ -92,11 +93,32 @@ def write_unit(host: Host, flags: Flags) -> None:
 
 def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     """Start the agent, or restart it if its files have changed, and wait until the node is Ready. Raises InstallError."""
+    name = flags.get("--name")
     if host.needs_restart(AGENT):
+        _announce_restart(host, name)
         services.restart(host, AGENT)
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
+    with suppress(ApiError):  # the annotation also expires
+        _annotate_restart(host, name, None)
+
+
+def _announce_restart(host: Host, name: str) -> None:
+    """Delay evictions, because an agent that starts slowly looks like a lost node."""
+    try:
+        _annotate_restart(host, name, rfc3339(SystemClock().now()))
+    except ApiError as error:
+        if error.reason not in ("Unauthorized", "NotFound"):  # such a node is about to join again
+            host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
+
+
+def _annotate_restart(host: Host, name: str, time: str | None) -> None:
+    node_identity = identity(host)
+    if node_identity is None or host.dry_run:
+        return
+    with connect(node_identity) as client:
+        client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: time}}})
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:

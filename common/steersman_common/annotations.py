@@ -20,6 +20,9 @@ ROLLED_BACK: Final = "steersman.io/rolled-back"
 # On a Service of type LoadBalancer: the node that announces its address on the network. Written by the control plane.
 ANNOUNCED_BY: Final = "steersman.io/announced-by"
 
+# On a Node, while the installer restarts its agent: the time at which that began. It delays evictions.
+AGENT_RESTARTED_AT: Final = "steersman.io/agent-restarted-at"
+
 # On a pod that its failed Job stops through activeDeadlineSeconds: the reason of the Job's failure.
 JOB_FAILED: Final = "steersman.io/job-failed"
 

@@ -43,6 +43,8 @@ STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
 CONFIGURATION = """
 GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
 tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"""
+DROP_INS = "/run/systemd/system/steersman-node.service.d"
+SLOW_START = rf"mkdir -p {DROP_INS} && printf '[Service]\nExecStartPre=sleep 20\n' >{DROP_INS}/slow.conf"
 RUNNING_VERSIONS = """
 for pid in $(systemctl show -P MainPID steersman-control steersman-node); do
   [ $pid = 0 ] || head -n 1 "$(grep -om 1 '/opt/steersman/releases/[^/]*' /proc/$pid/maps)/VERSION"
@@ -149,7 +151,8 @@ class Trial:
                 self._applications.client.create(pod("labelled", securityContext={"seLinuxOptions": {"level": "s0"}}))
 
     def upgrade(self) -> None:
-        """Upgrade the other hosts, and adopt the newer defaults that allow a rollback."""
+        """Upgrade the other hosts, one with a slow agent, and adopt the newer defaults that allow a rollback."""
+        self.site.on(self.nodes[-1], SLOW_START)
         with self._applications.undisturbed():
             if self.ansible:
                 self.site.must_play("upgrade.yml")
@@ -157,6 +160,8 @@ class Trial:
                 self._upgrade(str(RELEASE))
             offered = {row["name"] for row in json.loads(self.site.steer("cluster", "defaults", "-ojson"))["defaults"]}
             self.site.steer("cluster", "defaults", *(f"--adopt={name}" for name in offered - downgrade.CHECKS.keys()))
+        self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
+        assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
         self._expect_upgraded(*self.hosts)
         assert "source-address-check" in offered
         assert ("volume-trash" in offered) == (self.version in ("0.2.0", "0.3.0"))

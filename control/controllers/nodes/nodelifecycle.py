@@ -41,7 +41,7 @@ from steersman.types import Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.annotations import fenced_by_lease
+from steersman_common.annotations import AGENT_RESTARTED_AT, fenced_by_lease
 from steersman_common.notfound import or_none
 
 NAME = "node-controller"
@@ -52,6 +52,7 @@ MARGIN_S = 2.0
 UNKNOWN_AFTER_S = 10.0
 CHECK_SLACK_S = 0.05  # check just after the lease ends, not just before
 RECHECK_S = 5.0  # between checks while evictions are paused because too many nodes are silent
+RESTART_S = 300.0  # how long an announced restart of the agent delays evictions: Kubernetes' default toleration
 AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
     "MemoryPressure": "node.kubernetes.io/memory-pressure",
@@ -185,17 +186,18 @@ def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
 def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> tuple[Taint, ...]:
     """Update the managed taints to match the node's conditions, and return all resulting taints.
 
-    The NoExecute taint is added only when the eviction rate limit allows it. Users' NoExecute taints get a `timeAdded`
-    if they have none, because tolerationSeconds counts from it.
+    The NoExecute taint is added only when the eviction rate limit allows it, and not during an announced restart of the
+    agent. Users' NoExecute taints get a `timeAdded` if they have none, because tolerationSeconds counts from it.
     """
     desired: list[tuple[str, str]] = []
     if ready in ("Unknown", "False"):
         key = UNREACHABLE if ready == "Unknown" else NOT_READY
         desired.append((key, NO_SCHEDULE))
-        if view.turn <= 0:
+        delay_s = max(view.turn, _restart_remaining_s(node, now))
+        if delay_s <= 0:
             desired.append((key, NO_EXECUTE))
         else:
-            plan.again(min(view.turn, RECHECK_S))
+            plan.again(min(delay_s, RECHECK_S))
     if node.spec.unschedulable:
         desired.append((UNSCHEDULABLE, NO_SCHEDULE))
     for kind, key in CONDITION_TAINTS.items():
@@ -233,6 +235,14 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
         f"taints of node {node.name}: {' '.join(changes)}",
     )
     return taints
+
+
+def _restart_remaining_s(node: Node, now: dt.datetime) -> float:
+    """Return how much longer an announced restart of the node's agent may take. It is not positive if there is none."""
+    try:
+        return RESTART_S - elapsed_s(node.metadata.annotations.get(AGENT_RESTARTED_AT, ""), now)
+    except (ValueError, TypeError):  # not a time, or one without a zone
+        return 0.0
 
 
 def _rounded_up(now: dt.datetime) -> str:

@@ -42,6 +42,7 @@ from installer.host import Host, InstallError, Layout
 from installer.settings import Settings
 from installer.units import AGENT, MEMBER
 from node.controlplane.credentials import Identity, IdentityFile
+from steersman._mergepatch import merge_patch
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError, not_found, unavailable
 from steersman.types import Node
@@ -107,7 +108,10 @@ class FakeClient:
     update = create
 
     def patch(self, kind: Any, name: str, change: Any) -> None:
-        self.objects[kind.KIND, name]["metadata"] |= change["metadata"]
+        self.get(kind, name)
+        stored = self.objects[kind.KIND, name] = merge_patch(self.objects[kind.KIND, name], change)
+        if stored["metadata"].get("annotations") == {}:
+            del stored["metadata"]["annotations"]
 
     def delete(self, kind: Any, name: str, _namespace: str = "") -> None:
         self.get(kind, name)

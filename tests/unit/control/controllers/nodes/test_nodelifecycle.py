@@ -242,3 +242,23 @@ async def test_a_new_leader_waits_the_longer_the_more_nodes_must_find_it(count: 
     controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), lambda: LEASE))
     clock.advance(30.0)
     assert (await controller.observe("n1", None)).silent == silent
+
+
+@pytest.mark.parametrize(
+    ("announced", "evicted"),
+    [
+        ("2026-01-01T11:59:40Z", False),
+        ("2026-01-01T11:55:01Z", False),
+        ("2026-01-01T11:55:00Z", True),  # the installer was killed, or the host is really lost
+        ("2027-01-01T12:00:00Z", True),
+        ("2026-01-01T11:59:40", True),
+        ("soon", True),
+    ],
+)
+def test_an_announced_restart_of_the_agent_delays_evictions(pod, now, announced, evicted):
+    document = node().to_dict()
+    document["metadata"]["annotations"] = {"steersman.io/agent-restarted-at": announced}
+    result = reconcile(view(Node.from_dict(document), (tolerant(pod, 0),), silence=20.0), now)
+    assert bool(deletions(result)) == evicted
+    assert (UNREACHABLE, "NoSchedule") in taints(result)
+    assert evicted or result.requeue_after <= 5.0
