@@ -79,7 +79,7 @@ class _Applications:
 @contextmanager
 def _own_namespace(client: Client) -> Iterator[str]:
     """Create a namespace for the drill's workloads, and delete it afterwards."""
-    namespace = f"drill-{SystemEntropy().token(6)}"
+    namespace = f"drill-{SystemEntropy().suffix(6)}"
     client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     try:
         yield namespace

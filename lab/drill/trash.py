@@ -7,9 +7,11 @@ from typing import Final
 
 from lab.drill.lostdisk import CLAIM
 from steersman import ApiError, Client
+from steersman.clock import SUFFIX_ALPHABET
 from steersman_common.trash import TrashedVolume
 
-DRILL_CLAIM: Final = re.compile(rf"drill-[a-z0-9]{{6}}/{CLAIM}")  # what earlier drills left in the trash
+# What earlier drills left in the trash. The suffix has no vowels, so that a word that a user chose does not match.
+DRILL_CLAIM: Final = re.compile(rf"drill-[{SUFFIX_ALPHABET}]{{6}}/{CLAIM}")
 
 
 def trash_at_risk(client: Client, host: str) -> str:

@@ -18,9 +18,10 @@ def scene_with_trash(node="one", namespace="shop", **metadata):
     return scene
 
 
-def test_a_disk_with_a_users_trash_is_not_filled():
-    scene = scene_with_trash()
-    with pytest.raises(LabError, match="could erase shop/data-db-0"), DRILLS["full-disk"].fault(scene):
+@pytest.mark.parametrize("namespace", ["shop", "drill-backup"])
+def test_a_disk_with_a_users_trash_is_not_filled(namespace):
+    scene = scene_with_trash(namespace=namespace)
+    with pytest.raises(LabError, match=f"could erase {namespace}/data-db-0"), DRILLS["full-disk"].fault(scene):
         pass
     scene.hosts.disk.assert_not_called()
 
