@@ -27,6 +27,7 @@ from steersman_common.annotations import AGENT_RESTARTED_AT
 CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 SESSION_IS_UP: Final = b"\nsteersman_node_session_up 1"  # in the agent's metrics
 REQUEST_TIMEOUT_S: Final = 5.0
+ANNOTATE_ATTEMPTS: Final = 3  # after a timeout, the client asks the next member
 
 
 def has_cgroup_v2() -> bool:
@@ -95,30 +96,35 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     """Start the agent, or restart it if its files have changed, and wait until the node is Ready. Raises InstallError."""
     name = flags.get("--name")
     if host.needs_restart(AGENT):
-        _announce_restart(host, name)
+        announce_restart(host, name)
         services.restart(host, AGENT)
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
-    with suppress(ApiError):  # the annotation also expires
-        _annotate_restart(host, name, None)
+    _annotate_restart(host, name, None)  # if this fails, the announcement expires
 
 
-def _announce_restart(host: Host, name: str) -> None:
+def announce_restart(host: Host, name: str) -> None:
     """Delay evictions, because an agent that starts slowly looks like a lost node."""
-    try:
-        _annotate_restart(host, name, rfc3339(SystemClock().now()))
-    except ApiError as error:
-        if error.reason not in ("Unauthorized", "NotFound"):  # such a node is about to join again
-            host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
+    error = _annotate_restart(host, name, rfc3339(SystemClock().now()))
+    if error and not host.layout.token.exists():  # a node that has to join again is already lost
+        host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
 
 
-def _annotate_restart(host: Host, name: str, time: str | None) -> None:
+def _annotate_restart(host: Host, name: str, time: str | None) -> str:
+    """Set or remove the Node's annotation. Return the error, or ""."""
     node_identity = identity(host)
     if node_identity is None or host.dry_run:
-        return
+        return ""
     with connect(node_identity) as client:
-        client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: time}}})
+        for _ in range(ANNOTATE_ATTEMPTS):
+            try:
+                client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: time}}})
+            except ApiError as error:
+                message = error.message
+            else:
+                return ""
+    return message
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:

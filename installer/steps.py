@@ -151,6 +151,7 @@ def apply_agent(host: Host, request: Request) -> None:
     """Restart the agent if necessary, and wait until the node is Ready. With a token, the node gets a new key."""
     flags = _installed_flags(host, AGENT)
     if request.new_key:
+        agent.announce_restart(host, request.name)  # while the node has a certificate
         agent.configure(host, flags, request.token, request.pods_cgroup)
         host.remove(host.layout.agent_data / "identity.json")
     agent.apply(host, flags, request.timeout_s)

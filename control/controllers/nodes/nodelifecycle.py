@@ -190,10 +190,16 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     agent. Users' NoExecute taints get a `timeAdded` if they have none, because tolerationSeconds counts from it.
     """
     desired: list[tuple[str, str]] = []
+    paused = ""  # why evictions wait
     if ready in ("Unknown", "False"):
         key = UNREACHABLE if ready == "Unknown" else NOT_READY
         desired.append((key, NO_SCHEDULE))
-        delay_s = max(view.turn, _restart_remaining_s(node, now))
+        restart_s = _restart_remaining_s(node, now)
+        if view.turn == math.inf:
+            paused = "so many nodes are not ready that the control plane's own network may be at fault"
+        elif restart_s > 0:
+            paused = f"its agent has {restart_s:.0f} s more to restart, because of the annotation {AGENT_RESTARTED_AT}"
+        delay_s = max(view.turn, restart_s)
         if delay_s <= 0:
             desired.append((key, NO_EXECUTE))
         else:
@@ -223,11 +229,8 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     if taints == node.spec.taints:
         return taints
     removed = [taint for taint in node.spec.taints if taint not in retained]
-    if view.turn == math.inf and (added or removed):
-        message = (
-            f"Pods on node {node.name} are not evicted: so many nodes are not ready that the control plane's own "
-            "network may be at fault"
-        )
+    if paused and (added or removed):
+        message = f"Pods on node {node.name} are not evicted: {paused}"
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
     changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in removed]
     plan.add(

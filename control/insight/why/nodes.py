@@ -33,7 +33,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
         if no_heartbeat:
             message = "its agent has stopped sending heartbeats"
             remedy = (
-                "check that the host is up, that steer-node is running (systemctl status steer-node), and that it "
+                "check that the host is up, that the agent runs (systemctl status steersman-node), and that it "
                 f"can reach the control plane; {FIND_MEMBERS} there"
             )
         yield wrong(f"has not been ready{since}", message, remedy)

@@ -261,4 +261,5 @@ def test_an_announced_restart_of_the_agent_delays_evictions(pod, now, announced,
     result = reconcile(view(Node.from_dict(document), (tolerant(pod, 0),), silence=20.0), now)
     assert bool(deletions(result)) == evicted
     assert (UNREACHABLE, "NoSchedule") in taints(result)
+    assert any(isinstance(i, RecordEvent) and i.reason == "NodeEvictionPaused" for i in result.intents) != evicted
     assert evicted or result.requeue_after <= 5.0
