@@ -89,6 +89,8 @@ def _run_step(suite: Suite, step: str, environment: dict[str, str]) -> bool:
     if is_test_path(step):
         part = PARTS.get(step.split("/")[1])
         run.command = pytest(step, *plan.ignored(), *(part.options if part else ()))
+        if step.startswith("examples/"):  # these import their neighbours, as a user's tests do
+            run.command += ("--import-mode=prepend",)
         run.fenced = part is not None and part.machine
         if part and part.labs:
             from tests.support.claims import clear_abandoned

@@ -115,7 +115,7 @@ _SUITES = (
         "clients",
         "Every kubectl scenario in both versions, and the SDK's types",
         ("examples/controller/test_website.py", "tests/kubectl"),
-        {"KUBECTL": "all"},
+        {"KUBECTL": "both"},
     ),
     Suite(
         "etcd",

@@ -42,7 +42,7 @@ def found() -> tuple[Kubectl, ...]:
 
 
 def chosen(wanted: str) -> tuple[Kubectl, ...]:
-    """The oldest and the newest; "all" of them; or one version.
+    """The oldest and the newest, by default or with "both"; "all" of them; or one version.
 
     Raises:
         LookupError: there is none, or not the one requested for.
@@ -50,7 +50,7 @@ def chosen(wanted: str) -> tuple[Kubectl, ...]:
     there = found()
     if not there:
         raise LookupError("no kubectl: put one on the PATH or run scripts/setup --dev, which unpacks Debian's")
-    if not wanted:
+    if wanted in ("", "both"):
         return tuple(dict.fromkeys((there[0], there[-1])))
     if wanted == "all":
         return there
