@@ -120,13 +120,19 @@ class Applications:
     def _write(self, generation: str, stop: threading.Event, failures: list[str]) -> set[str]:
         """Create Secrets, which are encrypted at rest. Return the names that were acknowledged."""
         written: set[str] = set()
+        cancelled: set[str] = set()  # each message names a member
         while not stop.wait(PAUSE_S):
-            name = f"{generation}-{len(written) + len(failures)}"
+            name = f"{generation}-{len(written) + len(cancelled) + len(failures)}"
             try:
                 self.client.create(_object("v1", "Secret", name, stringData={"name": name}))
                 written.add(name)
             except ApiError as error:
-                failures.append(f"{time.strftime('%X')} write: {error}")
+                # A member that stops can cancel the call in flight, and the client must not repeat a create.
+                if "(CANCELLED)" in error.message and error.message not in cancelled:
+                    print(f"    not acknowledged: {error}")
+                    cancelled.add(error.message)
+                else:
+                    failures.append(f"{time.strftime('%X')} write: {error}")
         return written
 
     def _stored(self) -> set[str]:
