@@ -24,6 +24,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_pri
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from control.registry import REGISTRY, Resource
+from control.registry.managedfields.fieldset import paths
 from tests.apiserver.skeletons import EMPTY, RECORDED, added_by_steersman, added_fields, differing_fields, skeletons
 from tests.integration.conformance.conftest import MERGE, TABLE
 from tests.integration.served import InProcessCluster, Rest
@@ -52,6 +53,9 @@ EXPECTED = (
     r"\.status\.\w+: only Steersman",  # written by a controller
     r"Steersman sends \[\], and Kubernetes null",  # see docs/reference/differences.md
     r"csinodes .*\.status: |resourceslices .*\.devices: ",  # Kubernetes has changed since 1.34
+    # Known differences in what an object's creator owns.
+    r"(\.validationActions|\.parentRef|daemonsets \.metadata\.annotations\S*): owned only in Kubernetes",
+    r"certificatesigningrequests \.spec\.\w+: owned only in Steersman",
 )
 
 
@@ -155,6 +159,10 @@ async def added_by_kubernetes(rest: Rest, resource: Resource, path: str, name: s
     return added
 
 
+def owned_fields(document):
+    return {path for entry in document["metadata"].get("managedFields", ()) for path in paths(entry["fieldsV1"])}
+
+
 async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
     problems: list[str] = []
     ours: dict[str, Any] = {}
@@ -177,6 +185,9 @@ async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
             if "patch" not in answers[0]:
                 problems.append(f"{version} {plural}: Steersman refuses to add a label")
             problems += differences(*answers, f"{version} {plural} ")
+            mine, expected = (owned_fields(answer["create"]) for answer in answers)
+            problems += (f"{version} {plural} {field}: owned only in Steersman" for field in sorted(mine - expected))
+            problems += (f"{version} {plural} {field}: owned only in Kubernetes" for field in sorted(expected - mine))
             if resource.group == "flowcontrol.apiserver.k8s.io":
                 continue  # kube-apiserver uses these objects itself, and crashes on an invalid one
             ours |= added_by_steersman(resource)

@@ -134,6 +134,8 @@ def added(shape: Shape, new: Document) -> Fields:
         field = fields[name]
         if field is None:
             continue
+        if field.always_present and not value and value != []:
+            continue  # Go's empty struct has this value too, except that its lists are null
         child_shape = field.shape
         if child_shape.kind == LEAF or not value:
             result[field.element] = MEMBER

@@ -205,7 +205,7 @@ def test_a_member_without_its_key_cannot_be_merged() -> None:
 
 
 @pytest.mark.parametrize("kind", [POD, DEPLOYMENT, CONFIG_MAP, CUSTOM])
-def test_a_new_object_has_the_fields_that_comparing_it_with_nothing_gives(kind: Shape) -> None:
+def test_a_new_object_has_the_fields_that_comparing_it_with_an_empty_one_gives(kind: Shape) -> None:
     document = {
         "apiVersion": "v1",
         "metadata": {"name": "x", "labels": {"a": "1"}, "annotations": {}, "finalizers": ["example.com/a"]},
@@ -225,4 +225,5 @@ def test_a_new_object_has_the_fields_that_comparing_it_with_nothing_gives(kind: 
         },
         "status": {},
     }
-    assert walks.added(kind, document) == walks.compared(kind, {}, document)[0]
+    empty = {"spec": {"strategy": {}}, "status": {}} if kind in (POD, DEPLOYMENT) else {}  # as Go writes the struct
+    assert walks.added(kind, document) == walks.compared(kind, empty, document)[0]
