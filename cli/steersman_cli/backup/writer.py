@@ -147,8 +147,11 @@ class ObjectWriter:
         current = await self.current(saved)
         if current is None or _is_original(current, saved):
             return
-        if FIELD_MANAGER not in (_managers(current) or [FIELD_MANAGER]):  # an object without fields has no manager
-            return
+        if managers := _managers(current):
+            if FIELD_MANAGER not in managers:
+                return
+        elif _content(current) != _content(objects.first_version(saved)):
+            return  # an object that was created empty has no manager, even after someone has filled it
         references, new_uids = list(current["metadata"].get("ownerReferences", ())), {}
         for reference in saved["metadata"].get("ownerReferences", ()):
             owner = await self.current(owners[reference["uid"]]) if reference["uid"] in owners else None
@@ -186,6 +189,10 @@ class ObjectWriter:
 
 def _type(document: Document) -> str:
     return f"{document['apiVersion']}/{document['kind']}"
+
+
+def _content(document: Document) -> Document:
+    return {key: value for key, value in document.items() if value and key not in ("metadata", "status")}
 
 
 def _managers(current: Document, subresource: str = "") -> list[str]:

@@ -142,3 +142,23 @@ def test_an_interrupted_restore_can_be_repeated(cluster: BackupCluster) -> None:
         yield Scenario(["backup", "restore", "-n", "shop"], state, env=cluster.env)
 
     assert interrupt_each_step(prepare, sample=1)
+
+
+def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_content(cluster):
+    cluster.create_namespace(namespace := "untracked")
+
+    def create(name, **metadata):
+        metadata |= {"name": name, "namespace": namespace}
+        return cluster.client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
+
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": create("owner")["metadata"]["uid"]}
+    for name in ("ours", "theirs"):
+        create(name, ownerReferences=[owner])
+    cluster.steer("backup create")
+    for name in ("ours", "theirs"):
+        cluster.client.delete("configmaps", name, namespace)
+    create("theirs")  # an object that is created empty stays without managers
+    cluster.client.patch("configmaps", "theirs", {"data": {"a": "b"}}, namespace)
+    cluster.steer(f"backup restore -n {namespace}")
+    assert cluster.client.get("configmaps", "ours", namespace)["metadata"]["ownerReferences"] == [owner]
+    assert "ownerReferences" not in cluster.client.get("configmaps", "theirs", namespace)["metadata"]

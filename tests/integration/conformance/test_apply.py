@@ -102,3 +102,12 @@ async def test_apply_conflicts_with_other_writers_unless_forced(api: Api, namesp
     del given["spec"]["replicas"]
     await api.patch(f"{path}?fieldManager=apply_test", given, APPLY)
     assert (await api.get(path))["spec"]["replicas"] == 4, "it is the scaler's now"
+
+
+async def test_apply_does_not_conflict_with_a_zero_value_of_the_creator(api, namespace):
+    path = f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
+    policy = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "a"}}
+    await api.post(path, policy | {"spec": {"podSelector": {}}})
+    spec = {"podSelector": {"matchLabels": {"a": "b"}}}
+    applied = await api.patch(f"{path}/a?fieldManager=other", policy | {"spec": spec}, APPLY)
+    assert applied["spec"]["podSelector"] == spec["podSelector"]
