@@ -68,6 +68,7 @@ _SUITES = (
         "Random requests, documents and parser inputs",
         ("tests/integration/fuzz",),
         {"FUZZ_REQUESTS": "3000", "FUZZ_EXAMPLES": "1000"},
+        duration="<13 min",
     ),
     Suite(
         "interruptions",
@@ -102,7 +103,12 @@ _SUITES = (
     ),
     Suite("faults", "Real members under injected faults", ("scripts/faults --minutes 60",), duration="60 min"),
     # Features in labs.
-    Suite("outages", "Applications while the cluster's components fail", ("scripts/outages --control 3 --minutes 10",)),
+    Suite(
+        "outages",
+        "Applications while the cluster's components fail",
+        ("scripts/outages --control 3 --minutes 10",),
+        duration="<19 min",
+    ),
     Suite("volumes", "Volumes while agents, nodes and disks fail", ("scripts/volume-faults",), duration="<9 min"),
     Suite("backup", "Schedules, S3, SFTP, and restores on new hosts", duration="<24 min"),
     Suite("migration", "steer migrate from a real Kubernetes", duration="<6 min"),
@@ -116,6 +122,7 @@ _SUITES = (
         "Every kubectl scenario in both versions, and the SDK's types",
         ("examples/controller/test_website.py", "tests/kubectl"),
         {"KUBECTL": "both"},
+        duration="<28 min",
     ),
     Suite(
         "etcd",
@@ -136,6 +143,7 @@ _SUITES = (
         "All samples, and a comparison with Docker Compose",
         ("tests/e2e/test_compose_samples.py", "scripts/compare-compose"),
         {"COMPOSE": "all"},
+        duration="<31 min",
     ),
     *(
         Suite(
@@ -190,9 +198,17 @@ _SUITES = (
     Suite(
         "kernel", "IPVS, WireGuard, quotas, NFS, SELinux and power cuts", ("scripts/check-kernel",), duration="<43 min"
     ),
-    Suite("host", "Every scenario of the reference host", tuple(f"scripts/check-host {name}" for name in _SCENARIOS)),
     Suite(
-        "vm", "The Vagrantfile, and a real vagrant up", ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py")
+        "host",
+        "Every scenario of the reference host",
+        tuple(f"scripts/check-host {name}" for name in _SCENARIOS),
+        duration="<127 min",
+    ),
+    Suite(
+        "vm",
+        "The Vagrantfile, and a real vagrant up",
+        ("scripts/check-host vagrant", "tests/vm/test_vagrantfile.py"),
+        duration="<72 min",
     ),
 )
 SUITES = {suite.name: suite for suite in _SUITES}
