@@ -30,6 +30,7 @@ class ObjectWriter:
     def __init__(self, client: AsyncClient, warn: Callable[[str], None]) -> None:
         self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER, lossless=False)
         self._warn = warn
+        self._written_uids: set[str] = set()
 
     async def current(self, saved: Document) -> Document | None:
         """Return the cluster's object with the same kind and name as a saved object, or None."""
@@ -83,6 +84,7 @@ class ObjectWriter:
         if current is None:
             try:
                 current, created = await self._create_new(objects.first_version(saved)), True
+                self._written_uids.add(current["metadata"]["uid"])
             except ApiError as error:
                 if error.reason != "AlreadyExists" or (current := await self.current(saved)) is None:
                     raise
@@ -94,6 +96,7 @@ class ObjectWriter:
             and not _is_original(current, saved)
         ):
             current = await self._patch(current, objects.first_version(saved))
+            self._written_uids.add(current["metadata"]["uid"])
         if not (created or FIELD_MANAGER in _managers(current)):
             return False
         if objects.is_finished_job(saved) and not objects.is_finished_job(current):
@@ -145,13 +148,8 @@ class ObjectWriter:
 
     async def _finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
         current = await self.current(saved)
-        if current is None or _is_original(current, saved):
+        if current is None or _is_original(current, saved) or not self._is_unfinished(current, saved):
             return
-        if managers := _managers(current):
-            if FIELD_MANAGER not in managers:
-                return
-        elif _content(current) != _content(objects.first_version(saved)):
-            return  # an object that was created empty has no manager, even after someone has filled it
         references, new_uids = list(current["metadata"].get("ownerReferences", ())), {}
         for reference in saved["metadata"].get("ownerReferences", ()):
             owner = await self.current(owners[reference["uid"]]) if reference["uid"] in owners else None
@@ -167,6 +165,13 @@ class ObjectWriter:
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
         entries = [entry for entry in entries if entry.get("manager") != FIELD_MANAGER]
         await self._set_metadata(current, managedFields=entries or [{}])
+
+    def _is_unfinished(self, current: Document, saved: Document) -> bool:
+        if managers := _managers(current):
+            return FIELD_MANAGER in managers
+        # An object that was created empty has no manager, even after someone has filled it.
+        is_unchanged = _content(current) == _content(objects.first_version(saved))
+        return is_unchanged or current["metadata"]["uid"] in self._written_uids
 
     async def _set_metadata(self, current: Document, **fields: Any) -> Document:
         return await self._patch(
@@ -192,7 +197,9 @@ def _type(document: Document) -> str:
 
 
 def _content(document: Document) -> Document:
-    return {key: value for key, value in document.items() if value and key not in ("metadata", "status")}
+    fields = {key: value for key, value in document.items() if key not in ("metadata", "status")}
+    fields |= {key: document["metadata"].get(key) for key in ("labels", "annotations")}
+    return {key: value for key, value in fields.items() if value not in (None, {}, [])}
 
 
 def _managers(current: Document, subresource: str = "") -> list[str]:

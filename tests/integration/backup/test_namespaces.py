@@ -144,8 +144,10 @@ def test_an_interrupted_restore_can_be_repeated(cluster: BackupCluster) -> None:
     assert interrupt_each_step(prepare, sample=1)
 
 
-def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_content(cluster):
-    cluster.create_namespace(namespace := "untracked")
+@pytest.mark.parametrize("change", [{"data": {"a": "b"}}, {"metadata": {"labels": {"a": "b"}}}, {"immutable": False}])
+def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_content(cluster, change):
+    """Keep this test last: the others restore the latest backup."""
+    cluster.create_namespace(namespace := f"untracked-{min(change)}")
 
     def create(name, **metadata):
         metadata |= {"name": name, "namespace": namespace}
@@ -158,7 +160,7 @@ def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_c
     for name in ("ours", "theirs"):
         cluster.client.delete("configmaps", name, namespace)
     create("theirs")  # an object that is created empty stays without managers
-    cluster.client.patch("configmaps", "theirs", {"data": {"a": "b"}}, namespace)
+    cluster.client.patch("configmaps", "theirs", change, namespace)
     cluster.steer(f"backup restore -n {namespace}")
     assert cluster.client.get("configmaps", "ours", namespace)["metadata"]["ownerReferences"] == [owner]
     assert "ownerReferences" not in cluster.client.get("configmaps", "theirs", namespace)["metadata"]
