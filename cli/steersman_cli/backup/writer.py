@@ -30,7 +30,7 @@ class ObjectWriter:
     def __init__(self, client: AsyncClient, warn: Callable[[str], None]) -> None:
         self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER, lossless=False)
         self._warn = warn
-        self._written_uids: set[str] = set()
+        self._unfinished_uids: set[str] = set()
 
     async def current(self, saved: Document) -> Document | None:
         """Return the cluster's object with the same kind and name as a saved object, or None."""
@@ -84,7 +84,7 @@ class ObjectWriter:
         if current is None:
             try:
                 current, created = await self._create_new(objects.first_version(saved)), True
-                self._written_uids.add(current["metadata"]["uid"])
+                self._unfinished_uids.add(current["metadata"]["uid"])
             except ApiError as error:
                 if error.reason != "AlreadyExists" or (current := await self.current(saved)) is None:
                     raise
@@ -96,7 +96,7 @@ class ObjectWriter:
             and not _is_original(current, saved)
         ):
             current = await self._patch(current, objects.first_version(saved))
-            self._written_uids.add(current["metadata"]["uid"])
+            self._unfinished_uids.add(current["metadata"]["uid"])
         if not (created or FIELD_MANAGER in _managers(current)):
             return False
         if objects.is_finished_job(saved) and not objects.is_finished_job(current):
@@ -165,13 +165,15 @@ class ObjectWriter:
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
         entries = [entry for entry in entries if entry.get("manager") != FIELD_MANAGER]
         await self._set_metadata(current, managedFields=entries or [{}])
+        self._unfinished_uids.discard(current["metadata"]["uid"])
 
     def _is_unfinished(self, current: Document, saved: Document) -> bool:
+        if current["metadata"]["uid"] in self._unfinished_uids:
+            return True
         if managers := _managers(current):
             return FIELD_MANAGER in managers
         # An object that was created empty has no manager, even after someone has filled it.
-        is_unchanged = _content(current) == _content(objects.first_version(saved))
-        return is_unchanged or current["metadata"]["uid"] in self._written_uids
+        return _content(current) == _content(objects.first_version(saved))
 
     async def _set_metadata(self, current: Document, **fields: Any) -> Document:
         return await self._patch(

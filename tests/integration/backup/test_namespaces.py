@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from steersman.types import Job
+from steersman_cli.backup.writer import ObjectWriter
 from tests.integration.api.conftest import ControlPlane, control  # noqa: F401 - a fixture
 from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import Scenario, interrupt_each_step
@@ -142,6 +143,27 @@ def test_an_interrupted_restore_can_be_repeated(cluster: BackupCluster) -> None:
         yield Scenario(["backup", "restore", "-n", "shop"], state, env=cluster.env)
 
     assert interrupt_each_step(prepare, sample=1)
+
+
+@pytest.mark.parametrize("verb", ["patch", "apply"])
+def test_an_empty_object_gets_its_owner_although_a_controller_fills_it_first(cluster, verb):
+    owner = cluster.client.get("namespaces", "default")
+    reference = {"apiVersion": "v1", "kind": "Namespace", "name": "default", "uid": owner["metadata"]["uid"]}
+    metadata = {"name": verb, "namespace": "default", "uid": "saved", "ownerReferences": [reference]}
+    saved = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+
+    async def first_pass(client):
+        await (writer := ObjectWriter(client, pytest.fail)).create(saved)
+        return writer
+
+    writer = cluster.client.call(first_pass)
+    if verb == "patch":
+        cluster.client.patch("configmaps", verb, {"data": {"a": "b"}}, "default")
+    else:
+        cluster.program("kubectl apply --server-side -n default -f -", SETTINGS.replace("settings", verb) + "{a: b}")
+    cluster.client.call(lambda _: writer.finish(saved, {reference["uid"]: owner}))
+    restored = cluster.client.get("configmaps", verb, "default")
+    assert (restored["data"], restored["metadata"].get("ownerReferences")) == ({"a": "b"}, [reference])
 
 
 @pytest.mark.parametrize("change", [{"data": {"a": "b"}}, {"metadata": {"labels": {"a": "b"}}}, {"immutable": False}])
