@@ -115,7 +115,7 @@ _SUITES = (
     Suite("postgres", "examples/postgres when its primary loses power", duration="<6 min"),
     Suite("certificates", "ACME with pebble, and CA rotation under load", duration="<11 min"),
     Suite("dashboard", "The dashboard in a browser, with axe-core", duration="<13 min"),
-    Suite("ipv6", "IPv6 and dual stack in namespaces, labs and playbooks"),
+    Suite("ipv6", "IPv6 and dual stack in namespaces, labs and playbooks", duration="<33 min"),
     # Other programs.
     Suite(
         "clients",
@@ -159,7 +159,7 @@ _SUITES = (
     Suite("grafana", "The dashboards against Grafana's schema", duration="<7 min"),
     # Installations on bare hosts, which are namespaces with their own systemd.
     Suite("cluster", "steer cluster init, join, upgrade and uninstall", duration="<57 min"),
-    Suite("recovery", "steer cluster recover and restore"),
+    Suite("recovery", "steer cluster recover and restore", duration="<24 min"),
     Suite("host-networks", "Firewalls, network managers and new addresses"),
     Suite(
         "upgrade",

@@ -49,6 +49,7 @@ LEAST_FAULTS = 8  # however long they take on a slow machine
 LEAST_WRITES = 50  # more than these are acknowledged meanwhile
 CHECK_S = 30.0  # for calls that must succeed once everything is healed
 LONGEST_FAULT_S = 4.0
+RENEW_S = 600.0  # tokens and history last for an hour, so a long run checks them this often and makes new ones
 # Past what tokens and history live; certificates, too, for some.
 CLOCK_JUMPS_S = (3 * 3600.0, -3 * 3600.0, 30 * 86_400.0, -120.0)
 
@@ -140,11 +141,17 @@ class Run:
         kinds = [*faults, self.hand_over, self.save, self.replace]
         kinds = [kind for kind in kinds if not self.only or kind.__name__ in self.only]
         deck: list[Any] = []
+        renewed_at = self.now()
         while (
             self.now() < self.seconds
             or sum(self.faults.values()) < LEAST_FAULTS
             or sum(len(writer.acknowledged) for writer in writers) <= LEAST_WRITES
         ):
+            if self.now() - renewed_at > RENEW_S:
+                await self.well()
+                await self.kept()
+                await self.keep()
+                renewed_at = self.now()
             if not deck:
                 deck = self.dice.sample(kinds, len(kinds))
                 if not self.only and self.dice.random() < 0.5:
@@ -388,10 +395,11 @@ class Run:
         client = self.client()
         self.join_token = (await client.create_join_token(ttl_seconds=3600)).token
         await client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "kept"}})
+        self.account_token = ""
         async with asyncio.timeout(PATIENCE_S):
             while not self.account_token:
                 with contextlib.suppress(aiohttp.ClientError, TimeoutError):
-                    self.account_token = await self.fresh_token(self.site.hosts[0])
+                    self.account_token = await self.fresh_token(self.site.active[0])
         made = await client.apply(
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kept"}, "data": {"v": "first"}}
         )
