@@ -110,6 +110,7 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
                 lambda: lab.client.get("pvc", name, namespace)["status"]["phase"] == "Bound", "a bound claim", 10
             )
             listed = json.loads(lab.steer("volume", "list", "-o", "json"))["volumes"]
+            listed = [v for v in listed if not (moves and v["status"] == "Trashed")]  # the overwritten data
             (volume,) = (v for v in listed if (v["claim"], v["node"]) == (f"{namespace}/{name}", "node-2"))
             assert lab.on("node-2", f"grep -rl saved {volume['path']}*")
             return volume["status"], lab.client.get("pv", volume["name"])["spec"]["persistentVolumeReclaimPolicy"]

@@ -10,7 +10,7 @@ Checked: every answer is explained by some order of the calls on its key (linear
 sent to every watcher, in order, once, and all received the same; what every member shows in the end is what the
 watchers know; no member ended by itself; after healing, everyone serves again within `PATIENCE_S`. And what lasts by
 the clock lasts, whatever became of a member's clock:
-a join token and a service account's token that were made at the start still count, and the past of that moment can be read.
+a join token and a service account's token that were made earlier still count, and the past of that moment can be read.
 """
 
 from __future__ import annotations
@@ -49,7 +49,8 @@ LEAST_FAULTS = 8  # however long they take on a slow machine
 LEAST_WRITES = 50  # more than these are acknowledged meanwhile
 CHECK_S = 30.0  # for calls that must succeed once everything is healed
 LONGEST_FAULT_S = 4.0
-RENEW_S = 600.0  # tokens and history last for an hour, so a long run checks them this often and makes new ones
+# Tokens last for an hour, and the history is also limited by size, so a long run checks and renews them this often.
+RENEW_S = 120.0
 # Past what tokens and history live; certificates, too, for some.
 CLOCK_JUMPS_S = (3 * 3600.0, -3 * 3600.0, 30 * 86_400.0, -120.0)
 
@@ -391,7 +392,7 @@ class Run:
                 await asyncio.sleep(0.1)
 
     async def keep(self) -> None:
-        """Make what is to be there in the end, by the clock as by everything else."""
+        """Make what is to be there at the next check, by the clock as by everything else."""
         client = self.client()
         self.join_token = (await client.create_join_token(ttl_seconds=3600)).token
         await client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "kept"}})
@@ -410,7 +411,7 @@ class Run:
         )
 
     async def tokens_count(self, host: Host) -> None:
-        """Neither the token made at the start nor one made now is refused; that nobody can ask just now is no matter."""
+        """Neither the token from `keep` nor one made now is refused; that nobody can ask just now is no matter."""
         with contextlib.suppress(aiohttp.ClientError, TimeoutError):
             fresh = await self.fresh_token(host)
             for where in self.site.active:
@@ -460,7 +461,7 @@ class Run:
         keys = {call.key for call in self.history.calls}
         for host in self.site.active:
             reader = Writer(f"final-{host.name}", self.client(host), self.history, self.now, self.dice)
-            for key in sorted(keys)[-KEYS * 3 :]:
+            for key in sorted(keys, key=lambda key: (len(key), key))[-KEYS * 3 :]:
                 await reader.read(key)
 
     async def caught_up(self, watchers: list[Watcher]) -> None:
