@@ -7,6 +7,7 @@ steersman.ObjectList: steersman._client.results.ObjectList
 steersman.WatchEvent: steersman._client.results.WatchEvent
 steersman.WriteResult: steersman._client.results.WriteResult
 steersman.annotations: module
+steersman.annotations.AGENT_RESTARTED_AT: value
 steersman.annotations.ANNOUNCED_BY: value
 steersman.annotations.BY_LEASE: value
 steersman.annotations.DNS_ALIASES: value
