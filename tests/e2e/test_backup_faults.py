@@ -105,13 +105,17 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
         if moves:
             lab.steer(*command, "--to=node-1")
 
+        def only_volume():
+            listed = json.loads(lab.steer("volume", "list", "-o", "json"))["volumes"]
+            copies = [v for v in listed if (v["claim"], v["node"]) == (f"{namespace}/{name}", "node-2")]
+            current = [v for v in copies if v["status"] != "Trashed"]
+            return len(current) == 1 and (len(copies) > 1) == moves and current[0]
+
         def state() -> object:
             eventually(
                 lambda: lab.client.get("pvc", name, namespace)["status"]["phase"] == "Bound", "a bound claim", 10
             )
-            listed = json.loads(lab.steer("volume", "list", "-o", "json"))["volumes"]
-            listed = [v for v in listed if not (moves and v["status"] == "Trashed")]  # the overwritten data
-            (volume,) = (v for v in listed if (v["claim"], v["node"]) == (f"{namespace}/{name}", "node-2"))
+            volume = eventually(only_volume, "one volume, and any overwritten data in the trash")
             assert lab.on("node-2", f"grep -rl saved {volume['path']}*")
             return volume["status"], lab.client.get("pv", volume["name"])["spec"]["persistentVolumeReclaimPolicy"]
 
