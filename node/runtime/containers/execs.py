@@ -102,12 +102,16 @@ class _Exec:
             )
             request = tasks_pb2.StartRequest(container_id=self._container_id, exec_id=self._name)
             await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=CALL_S)
+            self._exit_task = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
+            if self._has_stdin:
+                await self._input.wait_for_shim(self._home / "stdin")
         except BaseException as error:
             await asyncio.shield(self.close())
             if isinstance(error, grpc.aio.AioRpcError):
                 raise failure(error, "ExecError", "exec") from error
+            if isinstance(error, OSError):
+                raise RuntimeFailure("ExecError", f"exec: {error}") from error
             raise
-        self._exit_task = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
 
     def _make_fifos(self) -> dict[str, str]:
         names = ["stdout", *([] if self.tty else ["stderr"]), *(["stdin"] if self._has_stdin else [])]

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import fcntl
 import os
+import select
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,8 @@ import grpc.aio
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import tasks_pb2
 from steersman._streamframes import FILL_S, FRAME_BYTES
+
+SHIM_POLL_S = 0.005
 
 
 def enlarge_pipe(fd: int) -> None:
@@ -40,6 +43,27 @@ class Stdin:
         # O_RDWR, so that opening does not block and writing does not fail before the shim has opened the FIFO.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         enlarge_pipe(self._fd)
+
+    async def wait_for_shim(self, fifo: Path) -> None:
+        """Wait until the shim has opened the FIFO for reading, or the process has exited. Raises OSError.
+
+        The shim opens it in the background, even after Start has returned. If the input ended before that, its data
+        would be lost, and the process would never see EOF.
+        """
+        writer = os.open(fifo, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        try:
+            self.close()  # our own descriptor counts as a reader
+            no_reader = select.poll()
+            no_reader.register(writer, select.POLLERR)
+            loop = asyncio.get_running_loop()
+            deadline = loop.time() + CALL_S
+            while no_reader.poll(0) and not (self.reader and self.reader.done()):
+                if loop.time() > deadline:
+                    raise TimeoutError(f"the container's shim did not open the standard input within {CALL_S:.0f} s")
+                await asyncio.sleep(SHIM_POLL_S)
+            self.open(fifo)
+        finally:
+            os.close(writer)
 
     async def write(self, data: bytes) -> None:
         """Write data as fast as the process reads it. Data is dropped once the process has exited."""
