@@ -82,13 +82,9 @@ def _write(path: Path, value: str, root_id: int) -> None:
         path.write_text(value)
     except PermissionError:
         # Retry as the pod's root user in a child process, which inherits this thread's namespaces. Changing our own
-        # user would affect all threads.
-        if (
-            not root_id
-            or subprocess.run(
-                ["tee", path], input=value.encode(), user=root_id, capture_output=True, check=False
-            ).returncode
-        ):
+        # user would affect all threads. With `user=`, Python would call fork(), and gRPC's fork handlers can crash.
+        command = ["unshare", f"--setuid={root_id}", "tee", str(path)]
+        if not root_id or subprocess.run(command, input=value.encode(), capture_output=True, check=False).returncode:
             raise
 
 
