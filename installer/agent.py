@@ -95,13 +95,14 @@ def write_unit(host: Host, flags: Flags) -> None:
 def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     """Start the agent, or restart it if its files have changed, and wait until the node is Ready. Raises InstallError."""
     name = flags.get("--name")
-    if host.needs_restart(AGENT):
+    if restarts := host.needs_restart(AGENT):
         announce_restart(host, name)
         services.restart(host, AGENT)
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
-    _annotate_restart(host, name, None)  # if this fails, the announcement expires
+    if restarts:
+        _annotate_restart(host, name, None)  # if this fails, the announcement expires
 
 
 def announce_restart(host: Host, name: str) -> None:
