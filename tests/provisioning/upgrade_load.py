@@ -52,17 +52,20 @@ class Applications:
         web["spec"]["type"], web["spec"]["ports"][0]["nodePort"] = "NodePort", NODE_PORT
         servers = deployment("web", 0) | {"kind": "DaemonSet"}
         del servers["spec"]["replicas"]
-        idle = deployment("idle", 1, "sleep 100000", nodeSelector={"kubernetes.io/hostname": self.nodes[-1].name})
+        idle = [
+            deployment(f"idle-{node.name}", 1, "sleep 100000", nodeSelector={"kubernetes.io/hostname": node.name})
+            for node in self.nodes
+        ]
         policy = {"podSelector": {"matchLabels": {"app": "web"}}, "ingress": [{"ports": [{"port": 8080}]}]}
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "32Mi"}}}
         objects = [
-            *(web, servers, idle, _ingress(WEBSITE)),
+            *(web, servers, *idle, _ingress(WEBSITE)),
             _object("networking.k8s.io/v1", "NetworkPolicy", "web", spec=policy),
             _object("v1", "Secret", "password", stringData={"password": "secret\n"}),
             *(_object("v1", "PersistentVolumeClaim", node.name, spec=claim) for node in self.nodes),
         ]
         self.client.apply(objects, check=True)
-        self._await_pods("app", len(self.nodes) + 1)
+        self._await_pods("app", 2 * len(self.nodes))
         self._await_ingress(WEBSITE)
         self._start_clients("first")
         self._start_clients("second")
