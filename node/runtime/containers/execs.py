@@ -104,7 +104,7 @@ class _Exec:
             await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=CALL_S)
             self._exit_task = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
             if self._has_stdin:
-                await self._input.wait_for_shim(self._home / "stdin")
+                await self._input.open_after_shim(self._home / "stdin")
         except BaseException as error:
             await asyncio.shield(self.close())
             if isinstance(error, grpc.aio.AioRpcError):
@@ -127,8 +127,6 @@ class _Exec:
             self._open[fd] = stream
             enlarge_pipe(fd)
         self._resume_reading()
-        if self._has_stdin:
-            self._input.open(self._home / "stdin")
         return {name: str(self._home / name) for name in names}
 
     # --- output -----------------------------------------------------------------------------------------------------

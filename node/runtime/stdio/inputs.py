@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import fcntl
 import os
-import select
 from pathlib import Path
 from typing import Any
 
@@ -44,26 +44,25 @@ class Stdin:
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         enlarge_pipe(self._fd)
 
-    async def wait_for_shim(self, fifo: Path) -> None:
-        """Wait until the shim has opened the FIFO for reading, or the process has exited. Raises OSError.
+    async def open_after_shim(self, fifo: Path) -> None:
+        """Open the FIFO once the shim has opened it for reading, unless the process exits first. Raises OSError.
 
         The shim opens it in the background, even after Start has returned. If the input ended before that, its data
         would be lost, and the process would never see EOF.
         """
-        writer = os.open(fifo, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        try:
-            self.close()  # our own descriptor counts as a reader
-            no_reader = select.poll()
-            no_reader.register(writer, select.POLLERR)
-            loop = asyncio.get_running_loop()
-            deadline = loop.time() + CALL_S
-            while no_reader.poll(0) and not (self.reader and self.reader.done()):
-                if loop.time() > deadline:
-                    raise TimeoutError(f"the container's shim did not open the standard input within {CALL_S:.0f} s")
-                await asyncio.sleep(SHIM_POLL_S)
-            self.open(fifo)
-        finally:
-            os.close(writer)
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + CALL_S
+        while not (self.reader and self.reader.done()):
+            try:
+                with os.fdopen(os.open(fifo, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC), "wb"):
+                    self.open(fifo)
+                    return
+            except OSError as error:
+                if error.errno != errno.ENXIO:  # which means that there is no reader
+                    raise
+            if loop.time() > deadline:
+                raise TimeoutError(f"the container's shim did not open the standard input within {CALL_S:.0f} s")
+            await asyncio.sleep(SHIM_POLL_S)
 
     async def write(self, data: bytes) -> None:
         """Write data as fast as the process reads it. Data is dropped once the process has exited."""
