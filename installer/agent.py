@@ -102,7 +102,7 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
     if restarts:
-        _annotate_restart(host, name, None)  # if this fails, the announcement expires
+        _annotate_restart(host, name, None)  # after a failure or an interruption, the announcement expires
 
 
 def announce_restart(host: Host, name: str) -> None:

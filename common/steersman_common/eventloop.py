@@ -6,6 +6,8 @@ completes only one operation per iteration. With iterations of 5 ms, heartbeats,
 operations a second.
 
 This loop therefore drains the socket first. No completion is lost, because the reader then handles all of them.
+
+Do not start children on this loop with `pass_fds` or `preexec_fn`. They need fork(), in which gRPC can crash.
 """
 
 from __future__ import annotations

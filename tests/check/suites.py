@@ -100,6 +100,7 @@ _SUITES = (
         "why",
         "steer why on faults and on healthy applications",
         ("scripts/score-why --healthy tests/e2e/diagnoses/changes/*.yaml",),
+        duration="<62 min",
     ),
     Suite("faults", "Real members under injected faults", ("scripts/faults --minutes 60",), duration="60 min"),
     # Features in labs.
