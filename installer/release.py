@@ -20,9 +20,8 @@ from installer.packing import Release
 
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
 # Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
-SERVER_MODULES: Final = (
-    "steersman_servers, control.main, control.member.member, control.simulation.process, node.main, net.dns.process"
-)
+SERVER_MODULES: Final = "steersman_servers, control.main, control.member.member, control.simulation.process, node.main"
+NEWER_MODULES: Final = "steersman_servers, net.dns.process"  # the playbooks can roll back to a release without these
 
 
 def install_running(host: Host) -> Path:
@@ -79,6 +78,7 @@ def compile_bytecode(directory: Path) -> None:
     if not (directory / packing.COMPILED_FILE).exists():
         python = directory / "bin" / "python3"
         run(python, "-I", "-c", f"import {SERVER_MODULES}")
+        run(python, "-I", "-c", f"import {NEWER_MODULES}", check=False)
         run(python, "-I", "-m", "compileall", "-qq", *directory.glob("lib/*/site-packages/steersman*/"), check=False)
         (directory / packing.COMPILED_FILE).touch()
 
