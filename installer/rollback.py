@@ -83,6 +83,8 @@ def flags_for(directory: Path, servers: dict[str, Flags]) -> dict[str, Flags]:
     for unit, current in servers.items():
         earlier = saved.flags(unit) or current
         kept = {name for name in _differences(earlier, current) if name.startswith(KEPT_FLAGS)}
+        if kept == {"--advertise-grpc"} and member.grpc_address(earlier) == member.grpc_address(current):
+            kept.clear()  # the playbooks of version 0.2.0 passed this flag's default, and later ones omit it
         restored[unit] = earlier.without(kept) + current.without(current.names - kept)
     return restored
 

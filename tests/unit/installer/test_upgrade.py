@@ -1,12 +1,16 @@
-"""Which hosts `steer cluster upgrade --ssh` visits, and in which order."""
+"""Which hosts `steer cluster upgrade --ssh` visits and in which order, and which flags a rollback restores."""
 
 from __future__ import annotations
 
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 
-from installer.host import InstallError
+from installer import member, units
+from installer.flags import Flags
+from installer.host import InstallError, Layout
+from installer.rollback import SAVED_FILE, Configuration, flags_for
 from installer.upgrade import hosts_in_order, not_upgraded
 from steersman.errors import not_found
 from steersman.types import Lease, Node
@@ -31,3 +35,18 @@ def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
     assert not_upgraded({"a": ["v2", "v2"], "b": ["v2", "v1"]}) == {"b"}  # the rollback is repeated
     with pytest.raises(InstallError, match="disagree"):
         not_upgraded({"a": ["v3", "v2"], "b": ["v2", "v3"]})
+
+
+@pytest.mark.parametrize(
+    ("advertised", "address", "restored"),
+    [("192.0.2.1", "192.0.2.1", True), ("192.0.2.1", "192.0.2.2", False), ("192.0.2.9", "192.0.2.1", False)],
+    ids=["the default", "a new address", "another advertised address"],
+)
+def test_a_rollback_restores_advertise_grpc_unless_that_changes_the_address(tmp_path, advertised, address, restored):
+    earlier = member.own_flags(Layout(), "a", "192.0.2.1") + Flags.of(advertise_grpc=f"{advertised}:{member.GRPC_PORT}")
+    saved = Configuration({units.MEMBER: units.member(Layout(), earlier)})
+    (tmp_path / SAVED_FILE).write_bytes(msgspec.json.encode(saved))
+    current = member.own_flags(Layout(), "a", address)
+    flags = flags_for(tmp_path, {units.MEMBER: current})[units.MEMBER]
+    assert member.grpc_address(flags) == member.grpc_address(current)
+    assert (flags == earlier) == restored
