@@ -21,7 +21,6 @@ from installer.packing import Release
 PROGRAMS_DIRECTORY: Final = Path("/usr/local/bin")
 # Importing these compiles the parts of the libraries that are used. The member cannot write bytecode itself.
 SERVER_MODULES: Final = "steersman_servers, control.main, control.member.member, control.simulation.process, node.main"
-NEWER_MODULES: Final = "steersman_servers, net.dns.process"  # the playbooks can roll back to a release without these
 
 
 def install_running(host: Host) -> Path:
@@ -77,8 +76,9 @@ def compile_bytecode(directory: Path) -> None:
     """Compile what the servers import, unless the release came compiled. Raises InstallError."""
     if not (directory / packing.COMPILED_FILE).exists():
         python = directory / "bin" / "python3"
-        run(python, "-I", "-c", f"import {SERVER_MODULES}")
-        run(python, "-I", "-c", f"import {NEWER_MODULES}", check=False)
+        # The playbooks can roll back to version 0.2.0, which lacks this module.
+        has_dns = any(directory.glob("lib/*/site-packages/steersman_servers/net/dns/process.py"))
+        run(python, "-I", "-c", f"import {SERVER_MODULES}{', net.dns.process' if has_dns else ''}")
         run(python, "-I", "-m", "compileall", "-qq", *directory.glob("lib/*/site-packages/steersman*/"), check=False)
         (directory / packing.COMPILED_FILE).touch()
 

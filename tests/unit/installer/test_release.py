@@ -2,6 +2,7 @@
 
 import random
 import shutil
+import venv
 from pathlib import Path
 
 import pytest
@@ -40,3 +41,23 @@ def test_a_release_does_not_fill_the_disk_of_running_applications(host, archive,
     with pytest.raises(InstallError, match="only 300 MiB are free"):
         release.install_archive(host, archive)
     assert not host.changes
+
+
+def test_every_server_that_a_release_has_must_import(tmp_path):
+    venv.create(tmp_path, symlinks=True)
+    servers = packing.Platform.native().site_packages(tmp_path) / "steersman_servers"
+
+    def add(module, text=""):
+        path = servers / f"{module.replace('.', '/')}.py"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+
+    add("__init__", "import sys; sys.path.insert(0, __path__[0])")
+    for module in release.SERVER_MODULES.split(", ")[1:]:
+        add(module)
+    release.compile_bytecode(tmp_path)  # as in version 0.2.0, the DNS server is not a module of its own
+    (tmp_path / packing.COMPILED_FILE).unlink()
+    add("net.dns.process", "import a_missing_library")
+    with pytest.raises(InstallError, match="a_missing_library"):
+        release.compile_bytecode(tmp_path)
+    assert not (tmp_path / packing.COMPILED_FILE).exists()
