@@ -85,8 +85,8 @@ class _Exec:
     # --- beginning --------------------------------------------------------------------------------------------------
 
     async def begin(self, process: bytes) -> None:
-        paths = self._make_fifos()
         try:
+            paths = self._make_fifos()
             await self._client.tasks.Exec(
                 tasks_pb2.ExecProcessRequest(
                     container_id=self._container_id,
@@ -115,12 +115,9 @@ class _Exec:
 
     def _make_fifos(self) -> dict[str, str]:
         names = ["stdout", *([] if self.tty else ["stderr"]), *(["stdin"] if self._has_stdin else [])]
-        try:
-            self._home.mkdir()
-            for name in names:
-                os.mkfifo(self._home / name, 0o600)
-        except OSError as error:
-            raise RuntimeFailure("ExecError", f"exec: {error}") from error
+        self._home.mkdir()
+        for name in names:
+            os.mkfifo(self._home / name, 0o600)
         streams: tuple[Stream, ...] = ("stdout",) if self.tty else ("stdout", "stderr")
         for stream in streams:
             fd = os.open(self._home / stream, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)

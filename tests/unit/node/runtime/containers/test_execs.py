@@ -1,6 +1,7 @@
 """An exec whose shim opens the standard input only after Start has returned, as a real one can on a busy host."""
 
 import asyncio
+import errno
 import os
 from unittest.mock import AsyncMock, Mock
 
@@ -54,4 +55,11 @@ async def test_the_process_is_killed_if_the_shim_never_opens_the_input(container
     with pytest.raises(RuntimeFailure, match="did not open the standard input"):
         await start(containerd, tmp_path)
     assert containerd.exited.is_set()
+    assert list(tmp_path.iterdir()) == []
+
+
+async def test_nothing_is_left_if_the_output_cannot_be_opened(containerd, tmp_path, monkeypatch):
+    monkeypatch.setattr(execs, "enlarge_pipe", Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
+    with pytest.raises(RuntimeFailure, match="Too many open files"):
+        await start(containerd, tmp_path)
     assert list(tmp_path.iterdir()) == []
