@@ -105,23 +105,33 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
         if moves:
             lab.steer(*command, "--to=node-1")
 
-        def only_volume():
+        places_of_old_data = {("node-2", "Trashed")}
+
+        def check(interrupted: Result) -> None:
+            if "cannot be moved to node-2" in interrupted.output:
+                places_of_old_data.add(("node-1", "Orphaned"))
+
+        def settled_copies():
             listed = json.loads(lab.steer("volume", "list", "-o", "json"))["volumes"]
-            copies = [v for v in listed if (v["claim"], v["node"]) == (f"{namespace}/{name}", "node-2")]
-            current = [v for v in copies if v["status"] != "Trashed"]
-            return len(current) == 1 and (len(copies) > 1) == moves and current[0]
+            copies = [v for v in listed if v["claim"] == f"{namespace}/{name}"]
+            old = [v for v in copies if (v["node"], v["status"]) in places_of_old_data]
+            current = [v for v in copies if v not in old]
+            assert ([v["node"] for v in current], bool(old)) == (["node-2"], moves), copies
+            return *current, *old
 
         def state() -> object:
             eventually(
                 lambda: lab.client.get("pvc", name, namespace)["status"]["phase"] == "Bound", "a bound claim", 10
             )
-            volume = eventually(only_volume, "one volume, and any overwritten data in the trash")
-            assert lab.on("node-2", f"grep -rl saved {volume['path']}*")
+            volume, *old = eventually(settled_copies, "one volume, and any overwritten data")
+            for copy in (volume, *old):
+                assert lab.on(copy["node"], f"grep -rl saved {copy['path']}*")
             return volume["status"], lab.client.get("pv", volume["name"])["spec"]["persistentVolumeReclaimPolicy"]
 
         yield Scenario(
             [*command, "--to=node-2", *["--overwrite"] * moves],
             state,
+            check,
             env=lab.environment,
             already_done="already has data",
         )
