@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import shutil
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Self
@@ -221,7 +220,10 @@ class _Exec:
             await ignoring(
                 self._client.tasks.DeleteProcess(request, metadata=metadata, timeout=CALL_S), grpc.StatusCode.NOT_FOUND
             )
-        shutil.rmtree(self._home, ignore_errors=True)
+        with contextlib.suppress(OSError):  # unlike rmtree, this works without a free file descriptor
+            for name in ("stdin", "stdout", "stderr"):
+                (self._home / name).unlink(missing_ok=True)
+            self._home.rmdir()
 
     async def __aenter__(self) -> Self:
         return self

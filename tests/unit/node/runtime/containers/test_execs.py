@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+from itertools import chain, repeat
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -58,8 +59,13 @@ async def test_the_process_is_killed_if_the_shim_never_opens_the_input(container
     assert list(tmp_path.iterdir()) == []
 
 
-async def test_nothing_is_left_if_the_output_cannot_be_opened(containerd, tmp_path, monkeypatch):
-    monkeypatch.setattr(execs, "enlarge_pipe", Mock(side_effect=OSError(errno.EMFILE, "Too many open files")))
-    with pytest.raises(RuntimeFailure, match="Too many open files"):
-        await start(containerd, tmp_path)
+async def test_nothing_is_left_if_the_file_descriptors_run_out(containerd, tmp_path, monkeypatch):
+    last, writer = os.pipe()
+    error = OSError(errno.EMFILE, "Too many open files")
+    with monkeypatch.context() as patched:
+        patched.setattr(os, "open", Mock(side_effect=chain([last], repeat(error))))
+        with pytest.raises(RuntimeFailure, match="Too many open files"):
+            await start(containerd, tmp_path)
     assert list(tmp_path.iterdir()) == []
+    with os.fdopen(writer, "wb", buffering=0) as pipe, pytest.raises(BrokenPipeError):
+        pipe.write(b"the descriptor that was opened is closed")
