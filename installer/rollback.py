@@ -83,14 +83,16 @@ def flags_for(directory: Path, servers: dict[str, Flags]) -> dict[str, Flags]:
     for unit, current in servers.items():
         earlier = saved.flags(unit) or current
         kept = {name for name in _differences(earlier, current) if name.startswith(KEPT_FLAGS)}
-        if kept == {"--advertise-grpc"} and member.grpc_address(earlier) == member.grpc_address(current):
-            kept.clear()  # the playbooks of version 0.2.0 passed this flag's default, and later ones omit it
         restored[unit] = earlier.without(kept) + current.without(current.names - kept)
     return restored
 
 
 def _differences(first: Flags, second: Flags) -> list[str]:
-    return sorted(name for name in first.names | second.names if first.values(name) != second.values(name))
+    names = {name for name in first.names | second.names if first.values(name) != second.values(name)}
+    only_advertised = names & {"--advertise-grpc", "--raft-listen"} == {"--advertise-grpc"}
+    if only_advertised and member.grpc_address(first) == member.grpc_address(second):
+        names.remove("--advertise-grpc")  # the playbooks of version 0.2.0 passed its default, and later ones omit it
+    return sorted(names)
 
 
 def restore(host: Host, directory: Path, servers: dict[str, Flags]) -> None:

@@ -43,7 +43,7 @@ def test_a_release_does_not_fill_the_disk_of_running_applications(host, archive,
     assert not host.changes
 
 
-def test_every_server_that_a_release_has_must_import(tmp_path):
+def test_the_dns_module_may_be_missing_but_not_broken(tmp_path):
     venv.create(tmp_path, symlinks=True)
     servers = packing.Platform.native().site_packages(tmp_path) / "steersman_servers"
 
@@ -55,7 +55,7 @@ def test_every_server_that_a_release_has_must_import(tmp_path):
     add("__init__", "import sys; sys.path.insert(0, __path__[0])")
     for module in release.SERVER_MODULES.split(", ")[1:]:
         add(module)
-    release.compile_bytecode(tmp_path)  # as in version 0.2.0, the DNS server is not a module of its own
+    release.compile_bytecode(tmp_path)  # like version 0.2.0, this release has no net.dns.process
     (tmp_path / packing.COMPILED_FILE).unlink()
     add("net.dns.process", "import a_missing_library")
     with pytest.raises(InstallError, match="a_missing_library"):

@@ -10,7 +10,7 @@ import pytest
 from installer import member, units
 from installer.flags import Flags
 from installer.host import InstallError, Layout
-from installer.rollback import SAVED_FILE, Configuration, flags_for
+from installer.rollback import SAVED_FILE, Configuration, flags_for, report_changes
 from installer.upgrade import hosts_in_order, not_upgraded
 from steersman.errors import not_found
 from steersman.types import Lease, Node
@@ -43,10 +43,18 @@ def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
     ids=["the default", "a new address", "another advertised address"],
 )
 def test_a_rollback_restores_advertise_grpc_unless_that_changes_the_address(tmp_path, advertised, address, restored):
+    def save(flags):
+        saved = Configuration({units.MEMBER: units.member(Layout(), flags)})
+        (tmp_path / SAVED_FILE).write_bytes(msgspec.json.encode(saved))
+
     earlier = member.own_flags(Layout(), "a", "192.0.2.1") + Flags.of(advertise_grpc=f"{advertised}:{member.GRPC_PORT}")
-    saved = Configuration({units.MEMBER: units.member(Layout(), earlier)})
-    (tmp_path / SAVED_FILE).write_bytes(msgspec.json.encode(saved))
+    save(earlier)
     current = member.own_flags(Layout(), "a", address)
     flags = flags_for(tmp_path, {units.MEMBER: current})[units.MEMBER]
     assert member.grpc_address(flags) == member.grpc_address(current)
     assert (flags == earlier) == restored
+    hardened = current + Flags.of(profile="hardened")
+    assert flags_for(tmp_path, {units.MEMBER: hardened})[units.MEMBER].get("--profile") == "hardened"
+    save(current)
+    report_changes(host := Mock(), tmp_path, {units.MEMBER: flags})
+    host.warn.assert_not_called()
