@@ -97,18 +97,25 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
     start_database(lab, namespace)
     flags = repository_flags(tmp_path)
     lab.steer("backup", "create", *flags)
+    (tmp_path / "marked").mkdir()
+    marked = repository_flags(tmp_path / "marked")
+    lab.in_pod(namespace, "db-0", "echo to-be-overwritten >/data/marker")
+    lab.steer("backup", "create", *marked)
+
+    def contains(copy, text: str) -> bool:
+        return bool(lab.on(copy["node"], f"grep -rl {text} {copy['path']}* || [ $? = 1 ]"))
 
     @contextmanager
     def prepare() -> Iterator[Scenario]:
         name = f"copy-{SystemEntropy().token(6)}"
-        command = ["backup", "restore", "--claim", f"{namespace}/data-db-0", "--into", name, *flags]
+        command = ["backup", "restore", "--claim", f"{namespace}/data-db-0", "--into", name]
         if moves:
-            lab.steer(*command, "--to=node-1")
+            lab.steer(*command, *marked, "--to=node-1")
 
         places_of_old_data = {("node-2", "Trashed")}
 
         def check(interrupted: Result) -> None:
-            if "cannot be moved to node-2" in interrupted.output:
+            if "to node-2 did not finish" in interrupted.output:
                 places_of_old_data.add(("node-1", "Orphaned"))
 
         def settled_copies():
@@ -124,12 +131,13 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
                 lambda: lab.client.get("pvc", name, namespace)["status"]["phase"] == "Bound", "a bound claim", 10
             )
             volume, *old = eventually(settled_copies, "one volume, and any overwritten data")
-            for copy in (volume, *old):
-                assert lab.on(copy["node"], f"grep -rl saved {copy['path']}*")
+            assert contains(volume, "saved")
+            assert not contains(volume, "to-be-overwritten")
+            assert any(contains(copy, "to-be-overwritten") for copy in old) == moves
             return volume["status"], lab.client.get("pv", volume["name"])["spec"]["persistentVolumeReclaimPolicy"]
 
         yield Scenario(
-            [*command, "--to=node-2", *["--overwrite"] * moves],
+            [*command, *flags, "--to=node-2", *["--overwrite"] * moves],
             state,
             check,
             env=lab.environment,

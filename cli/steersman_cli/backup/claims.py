@@ -212,7 +212,7 @@ class VolumeRestorer:
                 if volume.node != node.name:
                     await moving.move(self.client, volume, node, self.progress)
             except (ApiError, VolumeError) as error:
-                self.progress.warn(f"the current data of {volume.claim} cannot be moved to {node.name}: {error}")
+                self.progress.warn(f"moving the current data of {volume.claim} to {node.name} did not finish: {error}")
         document: Document = await self.client.get(VOLUMES, volume.name)
         return document
 
