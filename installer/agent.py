@@ -95,18 +95,20 @@ def write_unit(host: Host, flags: Flags) -> None:
 def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     """Start the agent, or restart it if its files have changed, and wait until the node is Ready. Raises InstallError."""
     name = flags.get("--name")
-    if restarts := host.needs_restart(AGENT):
+    if host.needs_restart(AGENT):
         announce_restart(host, name)
         services.restart(host, AGENT)
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
-    if restarts:
-        _annotate_restart(host, name, None)  # after a failure or an interruption, the announcement expires
+    if host.layout.announced_restart.exists():  # any other announcement is an operator's
+        _annotate_restart(host, name, None)  # if this fails, the announcement expires
+        host.remove(host.layout.announced_restart)
 
 
 def announce_restart(host: Host, name: str) -> None:
     """Delay evictions, because an agent that starts slowly looks like a lost node."""
+    host.write(host.layout.announced_restart, "")
     error = _annotate_restart(host, name, rfc3339(SystemClock().now()))
     if error and not host.layout.token.exists():  # a node that has to join again is already lost
         host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")

@@ -55,6 +55,11 @@ class Layout:
         return self.home / "previous"
 
     @property
+    def announced_restart(self) -> Path:
+        """A file that exists while the Node may have the installer's announcement of a restart."""
+        return self.run / "announced-restart"
+
+    @property
     def upgrade_journal(self) -> Path:
         """A file that exists while an upgrade or a rollback is unfinished."""
         return self.home / "upgrade.json"

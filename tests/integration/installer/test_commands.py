@@ -16,6 +16,7 @@ from installer import userconfig
 from installer.commands.upgradecheck import Checks
 from installer.host import Host
 from installer.units import AGENT, MEMBER
+from steersman_common.annotations import AGENT_RESTARTED_AT
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Machine
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 from tests.unit.installer.checks import checks
@@ -135,6 +136,18 @@ def test_an_interrupted_command_can_be_repeated(
 
     # Setting the owner or mode of an open temporary file leaves the same state as the steps around it.
     assert interrupt_each_step(prepare, sample=1, where=lambda point: not point.detail.isdigit())
+
+
+def test_the_installer_removes_only_its_own_announcement_of_a_restart(machine: Machine) -> None:
+    first_of_three(machine)
+    machine.steer("upgrade v2.tgz", interrupt="kill at patch #2")
+    assert AGENT_RESTARTED_AT in str(machine.read().cluster.objects)
+    machine.steer("upgrade v2.tgz")
+    assert AGENT_RESTARTED_AT not in str(machine.read().cluster.objects)
+    with machine.model() as model:
+        model.cluster.objects["Node", NAME]["metadata"]["annotations"] = {AGENT_RESTARTED_AT: "2026-01-01T00:00:00Z"}
+    machine.steer("upgrade v2.tgz")
+    assert AGENT_RESTARTED_AT in str(machine.read().cluster.objects)
 
 
 def as_an_earlier_release_left_it(machine: Machine) -> None:
