@@ -32,6 +32,12 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         yield started
 
 
+@pytest.fixture(autouse=True)
+def earlier_databases_are_gone(lab: Lab) -> None:
+    """A backup covers all namespaces, and is partial if a pod disappears before its hooks have run."""
+    eventually(lambda: not lab.client.list("pods", fields="metadata.name=db-0").items, "the earlier test's pod is gone")
+
+
 def test_compose_carries_on_and_removes_a_copy_without_the_original(lab: Lab, tmp_path: Path) -> None:
     flags, file = repository_flags(tmp_path), tmp_path / "compose.yaml"
     service = {"image": BUSYBOX, "command": "sleep 9999", "stop_grace_period": "1s", "volumes": ["data:/data"]}
