@@ -89,6 +89,7 @@ def flags_for(directory: Path, servers: dict[str, Flags]) -> dict[str, Flags]:
 
 def _differences(first: Flags, second: Flags) -> list[str]:
     names = {name for name in first.names | second.names if first.values(name) != second.values(name)}
+    # The default of --advertise-grpc depends on --raft-listen.
     only_advertised = names & {"--advertise-grpc", "--raft-listen"} == {"--advertise-grpc"}
     if only_advertised and member.grpc_address(first) == member.grpc_address(second):
         names.remove("--advertise-grpc")  # the playbooks of version 0.2.0 passed its default, and later ones omit it

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from unittest.mock import Mock
 
 import msgspec
@@ -15,6 +16,8 @@ from installer.upgrade import hosts_in_order, not_upgraded
 from steersman.errors import not_found
 from steersman.types import Lease, Node
 from steersman.v1 import cluster_pb2 as pb
+
+OLD, NEW = "192.0.2.1", "192.0.2.2"
 
 
 @pytest.mark.parametrize(("holder", "upgrade", "rollback"), [("", "bcan", "nacb"), ("c", "cban", "ncab")])
@@ -37,24 +40,29 @@ def test_a_host_that_the_upgrade_did_not_reach_is_not_rolled_back() -> None:
         not_upgraded({"a": ["v3", "v2"], "b": ["v2", "v3"]})
 
 
-@pytest.mark.parametrize(
-    ("advertised", "address", "restored"),
-    [("192.0.2.1", "192.0.2.1", True), ("192.0.2.1", "192.0.2.2", False), ("192.0.2.9", "192.0.2.1", False)],
-    ids=["the default", "a new address", "another advertised address"],
-)
-def test_a_rollback_restores_advertise_grpc_unless_that_changes_the_address(tmp_path, advertised, address, restored):
-    def save(flags):
-        saved = Configuration({units.MEMBER: units.member(Layout(), flags)})
-        (tmp_path / SAVED_FILE).write_bytes(msgspec.json.encode(saved))
+def member_flags(address, advertised=""):
+    flags = Flags.of(advertise_grpc=advertised and f"{advertised}:{member.GRPC_PORT}")
+    return member.own_flags(Layout(), "a", address) + flags
 
-    earlier = member.own_flags(Layout(), "a", "192.0.2.1") + Flags.of(advertise_grpc=f"{advertised}:{member.GRPC_PORT}")
-    save(earlier)
-    current = member.own_flags(Layout(), "a", address)
-    flags = flags_for(tmp_path, {units.MEMBER: current})[units.MEMBER]
-    assert member.grpc_address(flags) == member.grpc_address(current)
-    assert (flags == earlier) == restored
-    hardened = current + Flags.of(profile="hardened")
-    assert flags_for(tmp_path, {units.MEMBER: hardened})[units.MEMBER].get("--profile") == "hardened"
-    save(current)
-    report_changes(host := Mock(), tmp_path, {units.MEMBER: flags})
+
+def save(directory, flags):
+    saved = Configuration({units.MEMBER: units.member(Layout(), flags)})
+    (directory / SAVED_FILE).write_bytes(msgspec.json.encode(saved))
+
+
+def test_a_rollback_keeps_the_members_address_and_profile(tmp_path):
+    cases = [member_flags(address, advertised) for address in (OLD, NEW) for advertised in ("", OLD, NEW)]
+    for earlier, current in product(cases, repeat=2):
+        save(tmp_path, earlier)
+        flags = flags_for(tmp_path, {units.MEMBER: current + Flags.of(profile="hardened")})[units.MEMBER]
+        assert member.grpc_address(flags) == member.grpc_address(current), (earlier.words, current.words)
+        assert flags.get("--profile") == "hardened"
+
+
+def test_a_rollback_restores_the_default_of_advertise_grpc_without_a_warning(tmp_path):
+    earlier, current, host = member_flags(OLD, advertised=OLD), member_flags(OLD), Mock()
+    save(tmp_path, earlier)
+    assert flags_for(tmp_path, {units.MEMBER: current}) == {units.MEMBER: earlier}
+    save(tmp_path, current)
+    report_changes(host, tmp_path, {units.MEMBER: earlier})
     host.warn.assert_not_called()

@@ -68,4 +68,4 @@ async def test_nothing_is_left_if_the_file_descriptors_run_out(containerd, tmp_p
             await start(containerd, tmp_path)
     assert list(tmp_path.iterdir()) == []
     with os.fdopen(writer, "wb", buffering=0) as pipe, pytest.raises(BrokenPipeError):
-        pipe.write(b"the descriptor that was opened is closed")
+        pipe.write(b"x")  # fails only if the other end was closed
