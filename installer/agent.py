@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import http.client
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
@@ -101,28 +101,44 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
-    if host.layout.announced_restart.exists():  # any other announcement is an operator's
-        _annotate_restart(host, name, None)  # if this fails, the announcement expires
-        host.remove(host.layout.announced_restart)
+    _withdraw_announcement(host, name)
 
 
 def announce_restart(host: Host, name: str) -> None:
     """Delay evictions, because an agent that starts slowly looks like a lost node."""
-    host.write(host.layout.announced_restart, "")
-    error = _annotate_restart(host, name, rfc3339(SystemClock().now()))
+    now = rfc3339(SystemClock().now())
+
+    def announce(client: Client) -> None:
+        host.write(host.layout.announced_restart, now)
+        client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: now}}})
+
+    error = _as_node(host, announce)
     if error and not host.layout.token.exists():  # a node that has to join again is already lost
         host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
 
 
-def _annotate_restart(host: Host, name: str, time: str | None) -> str:
-    """Set or remove the Node's annotation. Return the error, or ""."""
+def _withdraw_announcement(host: Host, name: str) -> None:
+    """Remove the announcement of this or an interrupted run, but not an operator's. If this fails, it expires."""
+    record = host.layout.announced_restart
+
+    def withdraw(client: Client) -> None:
+        if client.get(Node, name).metadata.annotations.get(AGENT_RESTARTED_AT) == record.read_text():
+            client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: None}}})
+        host.remove(record)
+
+    if record.exists():
+        _as_node(host, withdraw)
+
+
+def _as_node(host: Host, action: Callable[[Client], None]) -> str:
+    """Run an action with the node's certificate, if it has one. Return the last attempt's error, or ""."""
     node_identity = identity(host)
     if node_identity is None or host.dry_run:
         return ""
     with connect(node_identity) as client:
         for _ in range(ANNOTATE_ATTEMPTS):
             try:
-                client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: time}}})
+                action(client)
             except ApiError as error:
                 message = error.message
             else:

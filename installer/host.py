@@ -56,7 +56,7 @@ class Layout:
 
     @property
     def announced_restart(self) -> Path:
-        """A file that exists while the Node may have the installer's announcement of a restart."""
+        """A file with the time in the installer's announcement of a restart, until that is withdrawn."""
         return self.run / "announced-restart"
 
     @property

@@ -138,16 +138,17 @@ def test_an_interrupted_command_can_be_repeated(
     assert interrupt_each_step(prepare, sample=1, where=lambda point: not point.detail.isdigit())
 
 
-def test_the_installer_removes_only_its_own_announcement_of_a_restart(machine: Machine) -> None:
+@pytest.mark.parametrize("operators", [{}, {AGENT_RESTARTED_AT: "2026-01-01T00:00:00Z"}], ids=["own", "operator's"])
+def test_a_repeated_upgrade_removes_only_its_own_announcement(machine: Machine, operators: dict[str, str]) -> None:
     first_of_three(machine)
     machine.steer("upgrade v2.tgz", interrupt="kill at patch #2")
-    assert AGENT_RESTARTED_AT in str(machine.read().cluster.objects)
-    machine.steer("upgrade v2.tgz")
-    assert AGENT_RESTARTED_AT not in str(machine.read().cluster.objects)
     with machine.model() as model:
-        model.cluster.objects["Node", NAME]["metadata"]["annotations"] = {AGENT_RESTARTED_AT: "2026-01-01T00:00:00Z"}
-    machine.steer("upgrade v2.tgz")
-    assert AGENT_RESTARTED_AT in str(machine.read().cluster.objects)
+        annotations = model.cluster.objects["Node", NAME]["metadata"]["annotations"]
+        assert AGENT_RESTARTED_AT in annotations
+        annotations |= operators
+    for _ in range(2):
+        machine.steer("upgrade v2.tgz")
+        assert machine.read().cluster.objects["Node", NAME]["metadata"].get("annotations", {}) == operators
 
 
 def as_an_earlier_release_left_it(machine: Machine) -> None:
