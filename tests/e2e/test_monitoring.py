@@ -18,6 +18,7 @@ import yaml
 
 from lab import cluster, images, registry_images
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
+from tests.e2e.labs import STORE
 from tests.e2e.raised import BUSYBOX, ROOT, Document, Lab, eventually, pod
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
@@ -164,6 +165,7 @@ def test_every_panel_has_data_and_names_its_lines(watched: Lab) -> None:
         for file in DASHBOARDS.glob("*.json")
         for panel in json.loads(file.read_text())["panels"]
         for target in panel["targets"]
+        if STORE == "embedded" or not panel["title"].startswith("Raft: ")
     }
     assert len(queries) > 50
     series: dict[tuple[str, ...], list[dict[str, str]]] = {}
