@@ -81,6 +81,7 @@ _SUITES = (
             "tests/e2e/test_interrupted_move.py",
         ),
         {"INTERRUPTIONS": "all", "NODE_FAILURES": "all"},
+        duration="<37 min",
     ),
     Suite(
         "data",
@@ -130,6 +131,7 @@ _SUITES = (
         "The store compared with etcd, and the lab tests on etcd",
         ("tests/integration/store/test_against_etcd.py", "./check e2e"),
         {"ETCD_SEEDS": "10", "E2E_STORE": "etcd"},
+        duration="<19 min",
     ),
     Suite(
         "apiserver",
@@ -194,7 +196,7 @@ _SUITES = (
         duration="<2 min",
     ),
     Suite("install", "Each installation method of the Python package", ("scripts/check-install",), duration="<11 min"),
-    Suite("fresh", "./quickstart and ./check on a minimal Debian 12", ("scripts/check-fresh",)),
+    Suite("fresh", "./quickstart and ./check on a minimal Debian 12", ("scripts/check-fresh",), duration="<42 min"),
     # Virtual machines. The scripts install QEMU.
     Suite(
         "kernel", "IPVS, WireGuard, quotas, NFS, SELinux and power cuts", ("scripts/check-kernel",), duration="<43 min"
