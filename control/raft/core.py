@@ -654,6 +654,7 @@ class Core:
             if entry.kind is EntryKind.MEMBERSHIP:
                 self.history.append(entry)
                 self._track_members()
+                self._finish_read_round()  # if no other voter remains, no response will finish it
 
     def _track_members(self) -> None:
         """Make the leader's `progress` match the effective membership."""

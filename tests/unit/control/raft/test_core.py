@@ -482,6 +482,19 @@ def test_6_4_a_new_leader_answers_reads_only_when_it_has_committed_in_its_term()
     assert net.reads["a"] == [ReadState(1, leader.log.commit)]
 
 
+def test_6_4_reads_do_not_wait_for_a_voter_that_was_removed() -> None:
+    net = Fabric(2)
+    leader = net.elect("a")
+    net.isolate("b")
+    leader.read_index(1)
+    net.settle()
+    assert net.reads["a"] == []
+    leader.change_membership(lambda current: changes.remove(current, "b"))
+    leader.read_index(2)
+    net.tick(4)
+    assert [read.context for read in net.reads["a"]] == [1, 2]
+
+
 def test_6_4_a_leader_that_was_replaced_without_knowing_answers_no_read() -> None:
     net = Fabric()
     old = net.elect("a")
