@@ -118,7 +118,7 @@ def announce_restart(host: Host, name: str) -> None:
 
 
 def _withdraw_announcement(host: Host, name: str) -> None:
-    """Remove the announcement of this or an interrupted run, but not an operator's. If this fails, it expires."""
+    """Remove the Node's announcement if it has the time that the installer wrote. If this fails, it expires."""
     record = host.layout.announced_restart
 
     def withdraw(client: Client) -> None:

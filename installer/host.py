@@ -56,7 +56,7 @@ class Layout:
 
     @property
     def announced_restart(self) -> Path:
-        """A file with the time in the installer's announcement of a restart, until that is withdrawn."""
+        """A file that holds the time of the installer's restart announcement, until it is withdrawn."""
         return self.run / "announced-restart"
 
     @property
