@@ -7,6 +7,7 @@ retries, failover and renewing credentials, is left to the `GrpcTransport` in th
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar, cast
 
@@ -21,7 +22,10 @@ from steersman.v1.objects_pb2_grpc import ObjectsStub
 
 R = TypeVar("R")
 
-_BLOCKING: Final = "blocking"  # in place of a service, for the stub of the blocking connection
+# An exception from a signal handler, such as Ctrl-C's, can leave a channel's reentrant lock held by the main thread. Any
+# other thread that then uses or finalizes the channel waits forever. So the main thread has a channel of its own, which is
+# never finalized after such an exception.
+_INTERRUPTED: Final[set[ObjectsStub]] = set()
 
 
 class _DirectReads:
@@ -29,22 +33,27 @@ class _DirectReads:
 
     def __init__(self, transport: GrpcTransport, thread: LoopThread) -> None:
         self._transport, self._thread = transport, thread
+        # The key of the blocking connection's stub, in place of a service.
+        self._key = "main thread" if threading.current_thread() is threading.main_thread() else "other threads"
 
     async def unary(self, service: str, method: str, request: Message, *, timeout: float, idempotent: bool) -> Any:
         assert idempotent
         transport, member = self._transport, self._transport.member
         # `GrpcTransport` drops its stubs when it closes or replaces its channels. A dropped channel closes by itself.
-        stub = transport._stubs.get((member, _BLOCKING))
+        stub = transport._stubs.get((member, self._key))
         has_token = transport._tokens is None or transport._tokens.is_cached
         if stub is not None and has_token and not self._thread.deadlock():
             timeout, began = min(timeout, transport._limit_s), transport._clock.monotonic()
+            metadata = transport._metadata_with(transport._token_now())
             try:
-                metadata = transport._metadata_with(transport._token_now())
                 return getattr(stub, method)(request, timeout=max(timeout, 0.001), metadata=metadata)
             except grpc.RpcError as error:
                 problem = ApiError.from_rpc(error)
                 if not any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ()):
                     problem = _connection_error(problem, member, timeout)
+            except BaseException:
+                _INTERRUPTED.add(stub)
+                raise
             if problem.reason not in ("ServiceUnavailable", "Timeout", "Unauthorized"):
                 raise problem
             self._thread.run(self._abandon(member))
@@ -54,20 +63,20 @@ class _DirectReads:
         return self._thread.run(self._read_and_connect(service, method, request, timeout))
 
     async def _abandon(self, member: str) -> None:
-        self._transport._stubs.pop((member, _BLOCKING), None)
+        self._transport._stubs.pop((member, self._key), None)
         await self._transport._next_member(member, self._transport._channels.get(member))
 
     async def _read_and_connect(self, service: str, method: str, request: Message, timeout: float) -> Any:
         transport = self._transport
         response = await transport.unary(service, method, request, timeout=timeout)
-        if ((member := transport.member), _BLOCKING) not in transport._stubs:
+        if ((member := transport.member), self._key) not in transport._stubs:
             options = (
                 *transport._options,
                 *FIXED_WINDOW,
                 *(_NO_PROXY if member.startswith(_LOOPBACK_PREFIXES) else ()),
             )
             channel = grpc.secure_channel(member, transport._credentials, options)
-            transport._stubs[member, _BLOCKING] = ObjectsStub(channel)  # it connects at the next read
+            transport._stubs[member, self._key] = ObjectsStub(channel)  # it connects at the next read
         return response
 
 

@@ -13,7 +13,9 @@ import sys
 import threading
 import warnings
 from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Iterator
+from concurrent.futures import CancelledError
 from contextlib import AbstractAsyncContextManager, contextmanager, suppress
+from queue import SimpleQueue
 from typing import Any, Final, TypeVar
 
 from steersman._client.base import deferred_warnings
@@ -44,14 +46,24 @@ class LoopThread:
             coroutine.close()
             raise RuntimeError(problem)
         messages: list[str] = []
-        token = deferred_warnings.set(messages)
-        future = asyncio.run_coroutine_threadsafe(coroutine, self.loop)
-        deferred_warnings.reset(token)
+        started: list[asyncio.Task[R]] = []
+        # Not a concurrent.futures.Future: Ctrl-C can leave its lock held, and the loop would then wait for it forever.
+        finished: SimpleQueue[asyncio.Task[R]] = SimpleQueue()
+
+        def start() -> None:
+            deferred_warnings.set(messages)
+            started.append(task := self.loop.create_task(coroutine))
+            task.add_done_callback(finished.put)
+
         try:
-            result = future.result()
+            self.loop.call_soon_threadsafe(start)
+            task = finished.get()
         except BaseException:
-            future.cancel()
+            self.loop.call_soon_threadsafe(lambda: started and started[0].cancel())
             raise
+        if task.cancelled():
+            raise CancelledError
+        result = task.result()
         for message in messages:
             warnings.warn(message, stacklevel=3)
         return result

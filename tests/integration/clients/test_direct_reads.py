@@ -1,12 +1,16 @@
-"""The blocking client reads in its caller's thread, and still fails over and keeps to its timeout."""
+"""The blocking client reads in its caller's thread, and still fails over, keeps to its timeout and survives Ctrl-C."""
 
+import itertools
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import grpc
 import pytest
 
 from steersman import ApiError, AsyncClient, Client
+from steersman._client.thread import LoopThread
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
@@ -51,3 +55,50 @@ def test_direct_reads_fail_over(monkeypatch):
         for member in members:
             member.thawed.set()
             member.server.stop(0).wait()
+
+
+def interrupted(call, step):
+    """Raise KeyboardInterrupt at one of the points where Python handles signals. Return False if the call ends first."""
+    steps = itertools.count()
+
+    def profile(_frame, event, _argument):
+        if event in ("call", "c_return") and next(steps) == step:
+            raise KeyboardInterrupt
+
+    try:
+        sys.setprofile(profile)
+        call()
+    except KeyboardInterrupt:
+        pass
+    finally:
+        sys.setprofile(None)
+    return next(steps) > step
+
+
+def finishes_in_another_thread(call):
+    finished = threading.Event()
+    threading.Thread(target=lambda: (call(), finished.set()), daemon=True).start()
+    return finished.wait(PATIENCE_S)
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited", "ignore::pytest.PytestUnraisableExceptionWarning")
+@pytest.mark.parametrize(
+    "read",
+    [lambda client: client.get("pods", "a"), lambda client: client.call(lambda inner: inner.get("pods", "a"))],
+    ids=["direct", "in the loop"],
+)
+def test_the_client_works_after_ctrl_c_at_any_step(monkeypatch, read):
+    monkeypatch.setattr("steersman.sync.shared_thread", lambda loop=LoopThread(): loop)  # noqa: B008 - it may deadlock
+    member = Member(0)
+    try:
+        for step in itertools.count():
+            client = Client(lambda: AsyncClient(GrpcTransport([member.address], grpc.local_channel_credentials(LOCAL))))
+            assert [read(client), read(client)] == [0, 0]
+            if not interrupted(partial(read, client), step):
+                break
+            for call in (partial(read, client), partial(read, client), client.close):
+                assert finishes_in_another_thread(call), f"deadlock after Ctrl-C at step {step}"
+        client.close()
+        assert step > 10
+    finally:
+        member.server.stop(0).wait()
