@@ -118,7 +118,7 @@ def announce_restart(host: Host, name: str) -> None:
 
 
 def _withdraw_announcement(host: Host, name: str) -> None:
-    """Remove the Node's announcement if it has the time that the installer wrote. If this fails, it expires."""
+    """Remove the Node's announcement if it has the time that the installer wrote."""
     record = host.layout.announced_restart
 
     def withdraw(client: Client) -> None:
@@ -126,8 +126,11 @@ def _withdraw_announcement(host: Host, name: str) -> None:
             client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: None}}})
         host.remove(record)
 
-    if record.exists():
-        _as_node(host, withdraw)
+    if record.exists() and (error := _as_node(host, withdraw)):
+        host.warn(
+            f"cannot withdraw the announcement of the agent's restart ({error}): if {name} fails before the announcement "
+            "expires, its pods are evicted later than usual"
+        )
 
 
 def _as_node(host: Host, action: Callable[[Client], None]) -> str:

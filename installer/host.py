@@ -57,7 +57,7 @@ class Layout:
     @property
     def announced_restart(self) -> Path:
         """A file that holds the time of the installer's restart announcement, until it is withdrawn."""
-        return self.run / "announced-restart"
+        return self.run / "restart-announced"
 
     @property
     def upgrade_journal(self) -> Path:

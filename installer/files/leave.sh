@@ -112,7 +112,7 @@ for directory in "$data"/control "$data"/control.before-* "$data"/node "$volumes
   find "$directory/" -xdev -mindepth 1 -delete
   rmdir "$directory" 2>/dev/null || true
 done
-rm -rf "$etc/pki" "$etc/node" /run/steersman-installer/*restart* /run/steersman-installer/backup
+rm -rf "$etc/pki" "$etc/node" /run/steersman-installer/restart-* /run/steersman-installer/backup
 # A user with another home directory was not created by the installer.
 ! grep -q "^steersman:.*:$data:[^:]*\$" /etc/passwd || userdel steersman || true
 systemctl reset-failed steersman-control steersman-node steersman-pods steersman-clock 2>/dev/null || true

@@ -67,6 +67,7 @@ class FakeClient:
     learners: set[str] = field(default_factory=set)
     objects: dict[tuple[str, str], Any] = field(default_factory=dict)
     can_drain: bool = True
+    can_patch: bool = True
 
     def members(self) -> pb.MembersResponse:
         members = [
@@ -108,6 +109,8 @@ class FakeClient:
     update = create
 
     def patch(self, kind: Any, name: str, change: Any) -> None:
+        if not self.can_patch:
+            raise ApiError("Timeout", "no answer")
         self.get(kind, name)
         stored = self.objects[kind.KIND, name] = merge_patch(self.objects[kind.KIND, name], change)
         if stored["metadata"].get("annotations") == {}:

@@ -138,17 +138,27 @@ def test_an_interrupted_command_can_be_repeated(
     assert interrupt_each_step(prepare, sample=1, where=lambda point: not point.detail.isdigit())
 
 
-@pytest.mark.parametrize("operators", [{}, {AGENT_RESTARTED_AT: "2026-01-01T00:00:00Z"}], ids=["own", "operator's"])
-def test_a_repeated_upgrade_removes_only_its_own_announcement(machine: Machine, operators: dict[str, str]) -> None:
+@pytest.mark.parametrize("foreign", [{}, {AGENT_RESTARTED_AT: "2026-01-01T00:00:00Z"}], ids=["own", "operator's"])
+def test_a_repeated_upgrade_removes_only_its_own_announcement(machine: Machine, foreign: dict[str, str]) -> None:
     first_of_three(machine)
     machine.steer("upgrade v2.tgz", interrupt="kill at patch #2")
     with machine.model() as model:
         annotations = model.cluster.objects["Node", NAME]["metadata"]["annotations"]
         assert AGENT_RESTARTED_AT in annotations
-        annotations |= operators
+        annotations |= foreign
     for _ in range(2):
         machine.steer("upgrade v2.tgz")
-        assert machine.read().cluster.objects["Node", NAME]["metadata"].get("annotations", {}) == operators
+        assert machine.read().cluster.objects["Node", NAME]["metadata"].get("annotations", {}) == foreign
+
+
+def test_a_failed_withdrawal_of_the_announcement_is_reported_and_can_be_repeated(machine: Machine) -> None:
+    first_of_three(machine)
+    machine.steer("upgrade v2.tgz", interrupt="kill at patch #2")
+    for fails in (True, False):
+        with machine.model() as model:
+            model.cluster.can_patch = not fails
+        assert ("cannot withdraw the announcement" in machine.steer("upgrade v2.tgz").output) == fails
+        assert (AGENT_RESTARTED_AT in str(machine.read().cluster.objects)) == fails
 
 
 def as_an_earlier_release_left_it(machine: Machine) -> None:
