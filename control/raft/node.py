@@ -311,7 +311,11 @@ class RaftNode:
         await self._change_membership(lambda current: changes.promote(current, name))
 
     async def remove_member(self, name: str) -> None:
-        """Remove a member; a leader that removes itself steps down when that is committed."""
+        """Remove a member. Raises MembershipError, NotLeaderError.
+
+        To remove the leader, transfer leadership first. If one of two voters removed itself and crashed before the other
+        had the change, neither could be elected.
+        """
         await self._change_membership(lambda current: changes.remove(current, name))
 
     async def record_moves(self) -> None:

@@ -10,7 +10,7 @@ the membership. Clients propose and read all the while. What must never happen i
 - state machine safety: every member applies the same entry at an index, now and after any restart
 - durability: what was acknowledged to a client is what is applied at that index
 - linearizable reads: a read point is not older than anything acknowledged before it was asked for
-- liveness: when the faults end, a leader comes, everyone catches up, and writes go through
+- liveness: when the faults end, a leader comes, everyone catches up, and writes and reads go through
 
 The same seed gives the same run. A planted bug (`Bug`) shows that the checks find what they are for.
 """
@@ -112,6 +112,9 @@ class RaftSimulation:
         self._run_until(self.now_ms + HEAL_LIMIT_MS, lambda: self._converged(target))
         self.check(self._converged(target), "after healing, not everyone caught up and wrote again")
         self._check_log_matching()
+        reads = self.reads
+        self._run_until(self.now_ms + HEAL_LIMIT_MS, lambda: self.reads > reads)
+        self.check(self.reads > reads, "after healing, no read was answered")
 
     @property
     def committed_count(self) -> int:
@@ -311,6 +314,9 @@ class RaftSimulation:
                 leader.core.change_membership(lambda current: changes.add_learner(current, name, name))
             elif len(present.voters) > 2:
                 name = self.random.choice(sorted(present.voters))
+                leader.core.change_membership(lambda current: changes.remove(current, name))
+            elif len(present.voters) == 2:  # not the leader: see RaftNode.remove_member
+                name = min(present.voters - {leader.name})
                 leader.core.change_membership(lambda current: changes.remove(current, name))
         except (MembershipError, NotLeaderError):
             return

@@ -29,6 +29,12 @@ def test_no_promise_is_broken(first: int) -> None:
     assert acknowledged > 20 * BLOCK  # the worlds are faulty, not dead
 
 
+def test_no_promise_is_broken_when_the_cluster_shrinks_to_one_voter() -> None:
+    worlds = [run(seed, churn=20, size=3) for seed in range(SEEDS)]
+    cores = [member.core for world in worlds for member in world.members.values() if member.core is not None]
+    assert any(len(core.membership.voters) == 1 for core in cores)
+
+
 def test_same_seed_same_world() -> None:
     def trace() -> list[str] | None:
         world = RaftSimulation(7, keep_trace=True)
@@ -46,7 +52,7 @@ PLANTED: list[tuple[Bug, dict[str, float], str]] = [
     (
         Bug.UNSAFE_MEMBERSHIP_CHANGE,
         {**STORMY, "churn": 20, "crashiness": 4},
-        "without the committed entry|was applied before",
+        "both lead term|without the committed entry|was applied before",
     ),
 ]
 
