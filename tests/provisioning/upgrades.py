@@ -163,7 +163,7 @@ class Trial:
         self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
         assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
         self._expect_upgraded(*self.hosts)
-        assert "source-address-check" in offered
+        assert ("source-address-check" in offered) == (self.version in ("0.2.0", "0.3.0", "0.4.0"))
         assert ("volume-trash" in offered) == (self.version in ("0.2.0", "0.3.0"))
 
     def rollback(self) -> None:
