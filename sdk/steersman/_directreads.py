@@ -24,7 +24,7 @@ R = TypeVar("R")
 
 # An exception from a signal handler, such as Ctrl-C's, can leave a channel's reentrant lock held by the main thread. Any
 # other thread that then uses or finalizes the channel waits forever. So the main thread has a channel of its own, which is
-# never finalized after such an exception.
+# never finalized after such an exception. Its connection can then stay open until the process exits.
 _INTERRUPTED: Final[set[ObjectsStub]] = set()
 
 

@@ -42,6 +42,8 @@ class LoopThread:
 
     def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run a coroutine and return its result. An interruption, such as Ctrl-C, cancels it."""
+        if not asyncio.iscoroutine(coroutine):  # in `start`, this error would not reach the caller
+            raise TypeError(f"a coroutine is required, not {type(coroutine).__name__}")
         if problem := self.deadlock():
             coroutine.close()
             raise RuntimeError(problem)

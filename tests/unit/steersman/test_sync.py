@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import ast
+import asyncio
+import queue
 import sys
+import threading
 from collections.abc import AsyncIterator
 from inspect import signature
 from typing import Any
@@ -13,6 +16,7 @@ import pytest
 from steersman import AsyncClient, Client
 from steersman.v1.streams_pb2 import LogsRequest, LogsResponse
 from tests.reference import blocking
+from tests.support.patience import PATIENCE_S
 
 
 class Talkative:
@@ -70,6 +74,33 @@ def test_a_callback_cannot_hang_or_stop_the_loop(scripted: Any, make: Any) -> No
         client.wait("pods", "web", sys.exit)
     with pytest.raises(RuntimeError, match="cannot call a Client"):
         client.wait("pods", "web", lambda _: client.list("pods"))
+
+
+def test_call_refuses_a_function_that_returns_no_coroutine() -> None:
+    with pytest.raises(TypeError, match="a coroutine is required, not str"):
+        Client(made).call(lambda client: client.namespace)
+
+
+def test_ctrl_c_cancels_a_call(monkeypatch: pytest.MonkeyPatch) -> None:
+    began, ended = threading.Event(), threading.Event()
+
+    async def wait_forever(_: AsyncClient) -> None:
+        try:
+            began.set()
+            await asyncio.Event().wait()
+        finally:
+            ended.set()
+
+    class InterruptedQueue(queue.SimpleQueue):
+        def get(self) -> None:
+            assert began.wait(PATIENCE_S)
+            raise KeyboardInterrupt
+
+    client = Client(made)
+    monkeypatch.setattr("steersman._client.thread.SimpleQueue", InterruptedQueue)
+    with pytest.raises(KeyboardInterrupt) as interruption:
+        client.call(wait_forever)
+    assert ended.wait(PATIENCE_S), interruption  # which keeps the task from being garbage collected
 
 
 def test_a_client_from_before_a_fork_raises(monkeypatch: pytest.MonkeyPatch) -> None:
