@@ -169,6 +169,7 @@ _SUITES = (
         "Upgrades from each release, rollbacks, and old backups",
         (_UPGRADES, f"{_UPGRADES} --ansible", "tests/e2e/test_released_data.py"),
         {"RELEASED": "1"},
+        duration="<74 min",
     ),
     Suite(
         "ansible",

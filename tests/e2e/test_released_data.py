@@ -20,7 +20,8 @@ from tests.e2e.sampledata import repository_flags
 
 pytestmark = pytest.mark.skipif(not os.environ.get("STEERSMAN_RELEASED"), reason="set STEERSMAN_RELEASED=1")
 
-RELEASES = {"0.3.0": "9639cb6", "0.4.0": "2e121bd1"}  # earlier versions have neither backups nor a trash
+# Earlier versions have neither backups nor a trash.
+RELEASES = {"0.3.0": "9639cb6", "0.4.0": "2e121bd1", "0.5.0": "28dce8f1"}
 FILL = """for d in /image /directory; do cd $d; head -c 300000 /dev/urandom >rows; ln rows hard; ln -s rows soft
 chown 70:71 rows; chmod 640 rows; mkdir empty; done; head -c 4096 /dev/urandom >/dev/block; sync /dev/block"""
 DESCRIBE = "stat -c '%N %a %u:%g %h %Y' /image/* /directory/*; md5sum /image/rows /directory/rows /dev/block"
@@ -90,7 +91,11 @@ def test_released_backups_and_trash_restore_whole(
         old_steer("backup", "create", *flags)
         in_volumes(lab, "shop", FILL)
         mixed = lab.run("backup", "restore", "-n", "shop", "--overwrite", *flags)
-        assert (mixed.returncode, "too old to keep" in mixed.stderr) == (0, True), mixed.stderr
+        keeps_replaced_data = version not in ("0.3.0", "0.4.0")
+        assert (mixed.returncode, "too old to keep" not in mixed.stderr) == (0, keeps_replaced_data), mixed.stderr
+        if keeps_replaced_data:
+            eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
+            lab.steer("delete", "trashedvolumes", "--field-selector", "spec.namespace=shop")
         if has_trash:
             deleted = install(lab, "gone")
             lab.steer("delete", "pvc", "--all", "-n", "gone")

@@ -37,7 +37,8 @@ from steersman_common.images.reference import parse
 from tests.provisioning.plays import PLAY_S, RELEASE, ROOT, Site
 from tests.provisioning.upgrade_load import Applications
 
-RELEASES = {"0.4.0": "2e121bd1", "0.3.0": "9639cb6", "0.2.0": "819019e"}  # the commit of each version
+# The commit of each version.
+RELEASES = {"0.5.0": "28dce8f1", "0.4.0": "2e121bd1", "0.3.0": "9639cb6", "0.2.0": "819019e"}
 ARCHIVE = RELEASE.relative_to(ROOT)
 STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
 CONFIGURATION = """
@@ -237,9 +238,16 @@ def main() -> None:
     steps = arguments.steps or STEPS
     if unknown := set(steps) - {*STEPS, "shell", "down"}:
         parser.error(f"unknown step {min(unknown)}")
+    versions = [arguments.version] if arguments.version else list(RELEASES)
+    if VERSION in versions and {"mix", "lead", "upgrade", "rollback"} & set(steps):  # these need two versions
+        advice = f"this checkout still has version {VERSION}: raise VERSION in sdk/steersman/version.py"
+        if arguments.version:
+            parser.error(advice)
+        print(f"SKIPPED from {VERSION}, because {advice}")
+        versions.remove(VERSION)
     if {"mix", "upgrade"} & set(steps):
         subprocess.run([ROOT / "scripts/build-release", "--if-changed"], check=True)
-    for version in [arguments.version] if arguments.version else RELEASES:
+    for version in versions:
         trial = Trial(version, ansible=arguments.ansible)
         try:
             for step in steps:
