@@ -13,9 +13,10 @@ from statistics import median
 from bench.harness import CLOCK, Figure
 from control.api.authorization import Access, ClusterAuthorizer, default_roles
 from control.ca.identity import AUTHENTICATED, Caller
-from control.registry import REGISTRY, Document, encode
+from control.registry import REGISTRY, encode
 from control.store.interface import Put, Txn
 from control.store.local import LocalStore
+from steersman.document import Document
 
 ROUNDS = 7
 REPEATS = 50_000  # cached decisions, which take about 20 ms together

@@ -14,7 +14,7 @@ import yaml
 
 from monitoring.prometheus import configuration
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 DIRECTORY: Final = Path(__file__).parent
 NAMESPACE: Final = "steersman-monitoring"

@@ -18,7 +18,7 @@ from node.pressure.settings import MEMORY, STORAGE, PressureSettings
 from node.registration import Registration
 from node.runtime.interface import Image
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import conditionfields, podencryption
 from steersman_common.conditionfields import ConditionFields, PodNetworkProblem

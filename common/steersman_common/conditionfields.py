@@ -18,7 +18,7 @@ from typing import ClassVar, Final, Self
 
 import msgspec
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Node
 
 ANNOTATION: Final = "steersman.io/condition-fields"

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman.types import Job
 from steersman_common import localvolumes as local
 from steersman_common.images import manifests

@@ -17,13 +17,11 @@ from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from steersman._document import annotations_of
+from steersman.document import annotations_of
 from steersman.types import Pod
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
-
-Document = Mapping[str, Any]
 
 DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set it only once the data is in place
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
@@ -41,19 +39,19 @@ class State(StrEnum):
     LOST = "Lost"  # the data existed, and is not where it should be
 
 
-def data_id(volume: Document) -> str:
+def data_id(volume: Mapping[str, Any]) -> str:
     """Return the ID of the data of a PersistentVolume, or of a TrashedVolume's `spec.volume`."""
     annotations, source = annotations_of(volume), volume["spec"].get("local") or volume["spec"].get("hostPath")
     default = PurePosixPath(source["path"]).name if source and is_provisioned(volume) else volume["metadata"]["name"]
     return annotations.get(DATA_ID) or default
 
 
-def is_provisioned(volume: Document) -> bool:
+def is_provisioned(volume: Mapping[str, Any]) -> bool:
     """Whether the cluster's own provisioner made a PersistentVolume."""
     return annotations_of(volume).get(local.PROVISIONED_BY) == local.PROVISIONER
 
 
-def belongs_to(volume: Document, claim: Document) -> bool:
+def belongs_to(volume: Mapping[str, Any], claim: Mapping[str, Any]) -> bool:
     """Whether a volume is bound to this claim, and not to another claim of the same name."""
     return bool((volume["spec"].get("claimRef") or {}).get("uid") == claim["metadata"]["uid"])
 
@@ -68,7 +66,7 @@ def claim_users(pods: Iterable[Pod], claim: str) -> list[Pod]:
     return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]
 
 
-def volume_state(volume: Document) -> State:
+def volume_state(volume: Mapping[str, Any]) -> State:
     """Return the state of a PersistentVolume's data, as its node last reported it."""
     annotations = annotations_of(volume)
     if annotations.get(local.PROBLEM) == local.DATA_MISSING:
@@ -78,7 +76,7 @@ def volume_state(volume: Document) -> State:
     return State.RELEASED if volume.get("status", {}).get("phase") in ("Released", "Failed") else State.LIVE
 
 
-def claim_state(claim: Document, volume: Document | None) -> State:
+def claim_state(claim: Mapping[str, Any], volume: Mapping[str, Any] | None) -> State:
     """Return the state of a claim's data. `volume` is the PersistentVolume that the claim names, if it exists."""
     status = claim.get("status", {})
     if volume is not None and belongs_to(volume, claim):
@@ -90,7 +88,7 @@ def claim_state(claim: Document, volume: Document | None) -> State:
     return State.FILLING if claim["spec"].get("volumeName") or claim["spec"].get("dataSource") else State.EMPTY
 
 
-def awaited_backup(claim: Document) -> str:
+def awaited_backup(claim: Mapping[str, Any]) -> str:
     """Return the ID of the backup whose data a claim is still waiting for, or ""."""
     annotations, is_filling = annotations_of(claim), claim_state(claim, None) == State.FILLING
     return annotations.get(SWAPPING) or (annotations.get(RESTORING, "") if is_filling else "")
@@ -106,7 +104,7 @@ def swapping_message(namespace: str, claim: str, backup: str) -> str:
     )
 
 
-def problem(claim: Document | None, volume: Document | None, expected_id: str) -> str:
+def problem(claim: Mapping[str, Any] | None, volume: Mapping[str, Any] | None, expected_id: str) -> str:
     """Return why a claim does not have the data with this ID, or "". A command checks this before it reports success."""
     if claim is None or claim["metadata"].get("deletionTimestamp"):
         return "the claim was deleted"

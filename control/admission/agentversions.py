@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from control.admission.chain import CREATE, UPDATE, Request, View
 from control.admission.podsecurity import TEMPLATES
-from control.registry import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_common import versions
 

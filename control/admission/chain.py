@@ -18,7 +18,8 @@ import msgspec
 
 from control.admission.podsecuritystandards.policy import PodSecurityConfig
 from control.ca.identity import Caller
-from control.registry import Document, Resource
+from control.registry import Resource
+from steersman.document import Document
 from steersman.errors import ApiError, forbidden
 
 CREATE, UPDATE, DELETE, CONNECT = "CREATE", "UPDATE", "DELETE", "CONNECT"  # operations

@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
-from control.registry import Document, Resource
+from control.registry import Resource
 from control.registry.kinds.persistentvolumes import class_of
 from control.registry.kinds.pods.lifecycle import FINISHED
 from control.registry.kinds.quotas import COMPUTE, STORAGE, STORAGE_CLASS_SUFFIX
 from steersman import quantity
+from steersman.document import Document
 from steersman.errors import ApiError, forbidden
 from steersman_common.podresources import Amounts, format_quantity, from_spec, qos_class, total_limits, total_requests
 

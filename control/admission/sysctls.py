@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
-from control.registry import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_common.sysctls import IPC_PREFIXES, SAFE
 

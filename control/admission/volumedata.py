@@ -6,10 +6,11 @@ adoptions, which Kubernetes does not have, can be refused.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
-from steersman._document import annotations_of
+from steersman.document import annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Pod
 from steersman.types.storage import PersistentVolume, StorageClass
@@ -17,15 +18,7 @@ from steersman_common import localvolumes as local
 from steersman_common import trash
 from steersman_common.shell import shell_command
 from steersman_common.trash import TrashedVolume
-from steersman_common.volumedata import (
-    Document,
-    State,
-    belongs_to,
-    claim_users,
-    deletion_claim,
-    is_provisioned,
-    volume_state,
-)
+from steersman_common.volumedata import State, belongs_to, claim_users, deletion_claim, is_provisioned, volume_state
 
 
 def admit_claim(request: Request, view: View) -> ApiError | None:
@@ -83,7 +76,7 @@ def validate(request: Request, view: View) -> ApiError | None:
     return None
 
 
-def _path_problem(new: Document, view: View) -> str:
+def _path_problem(new: Mapping[str, Any], view: View) -> str:
     """Return why a new volume may not have its path, or "". Adopting is also the first step in deleting an orphan."""
     name, path = new["metadata"].get("name"), new["spec"]["local"].get("path", "")
     node, directory = annotations_of(new).get(local.SELECTED_NODE), path.rpartition("/")[2]
@@ -109,14 +102,14 @@ def _path_problem(new: Document, view: View) -> str:
     return ""
 
 
-def _is_erasable(volume: Document) -> bool:
+def _is_erasable(volume: Mapping[str, Any]) -> bool:
     """Whether the node erases a volume as soon as it is deleted. Without any finalizer, the data becomes an orphan."""
     finalizers = volume["metadata"].get("finalizers")
     deletes = is_provisioned(volume) and (volume.get("spec") or {}).get("persistentVolumeReclaimPolicy") == "Delete"
     return bool(deletes and finalizers and local.PROTECTION not in finalizers)
 
 
-def _is_lost(volume: Document, view: View) -> bool:
+def _is_lost(volume: Mapping[str, Any], view: View) -> bool:
     node = view.find("Node", "", annotations_of(volume).get(local.SELECTED_NODE, ""))
     return node is None or volume_state(volume) == State.LOST
 

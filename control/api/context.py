@@ -12,7 +12,7 @@ from control.admission import View, noderestriction
 from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, require, signers
 from control.api.leadership import Leadership
 from control.ca.identity import Caller
-from control.registry import REGISTRY, Context, Document, Registry, Resource, decode_stored
+from control.registry import REGISTRY, Context, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
 from control.registry.kinds.trashedvolumes import TRASHED_VOLUMES
@@ -21,6 +21,7 @@ from control.store.index import Index
 from control.store.interface import Cause, KeyValue, Store
 from control.watchdog.timeslice import TimeSlice
 from steersman.clock import Clock, Entropy
+from steersman.document import Document
 from steersman.v1 import objects_pb2 as pb
 
 if TYPE_CHECKING:

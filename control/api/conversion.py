@@ -20,7 +20,7 @@ from control import registry
 from control.registry import Resource
 from control.registry.versions import PureConversion
 from control.store.interface import EventBatch, KeyValue
-from steersman._document import Document
+from steersman.document import Document
 
 Spliced = tuple[bytes, int]  # bytes, and where the revision is inserted
 

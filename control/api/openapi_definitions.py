@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from control.registry import Resource, enums, schemas
-from steersman._document import Document
+from steersman.document import Document
 
 META: Final = schemas.META
 GVK: Final = "x-kubernetes-group-version-kind"

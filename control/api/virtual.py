@@ -20,7 +20,7 @@ from typing import NoReturn, Protocol
 from control.api.selection import Selection
 from control.ca.identity import Caller
 from control.registry import Resource, fields
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from control.sessions.documents import Document
+from control.sessions.documents import RawObject
 from steersman import AsyncClient
 from steersman.types.proxy import Port
 from steersman_common.ipfamilies import IPV6, Family, family_of
@@ -90,7 +90,7 @@ def _slice(
     }
 
 
-def addresses(service: Document | None) -> tuple[str, ...]:
+def addresses(service: RawObject | None) -> tuple[str, ...]:
     """Return the Service's load balancer IPs."""
     status = msgspec.json.decode(service.raw).get("status", {}) if service is not None else {}
     return tuple(entry["ip"] for entry in status.get("loadBalancer", {}).get("ingress", ()) if entry.get("ip"))

@@ -28,7 +28,7 @@ import msgspec
 from control.insight.state.collector import CACHE_TTL_S
 from control.insight.state.families import controller
 from control.store.interface import KeyValue
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.ipfamilies import host_port
 

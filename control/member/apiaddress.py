@@ -21,7 +21,7 @@ from control.raft.interface import RaftStatus
 from control.registry import REGISTRY
 from control.store.interface import Store
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Service
 
 NAMESPACE, NAME = API_SERVICE.split("/")

@@ -34,8 +34,8 @@ from control.registry.kinds.storage import DEFAULT_CLASS, is_default
 from control.store.encryption import DecryptionError
 from control.store.interface import Cause, Store, Txn
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.version import VERSION
 from steersman_common import foreign, nodebalancer
 from steersman_common.clusteridentity import CREATED_BY_VERSION

@@ -95,7 +95,6 @@ from control.registry.strategy import (
     should_delete_during_update,
 )
 from control.registry.tables import table
-from steersman._document import Document
 
 REGISTRY = Registry(
     (
@@ -146,7 +145,6 @@ __all__ = [
     "Column",
     "Context",
     "Deletion",
-    "Document",
     "Registry",
     "Resource",
     "apply_patch",

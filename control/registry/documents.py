@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from steersman._document import Document
+from steersman.document import Document
 
 
 def value_at(value: Any, path: Iterable[str]) -> Any:

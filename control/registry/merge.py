@@ -17,8 +17,8 @@ from control.registry import codec, patches, strategic
 from control.registry.context import IGNORE, STRICT, WARN
 from control.registry.fielderrors import SHOWN_VALUE_LIMIT
 from control.registry.resources import Resource
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.gojson import go_json

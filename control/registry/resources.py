@@ -20,8 +20,8 @@ from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList
 from control.registry.metadata import Format
 from control.registry.serialization import Serializer
-from steersman._document import Document
 from steersman._kinds import find_kind
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request
 from steersman_common import foreign
 

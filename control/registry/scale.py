@@ -13,7 +13,7 @@ from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed
 from control.registry.strategy import check_preconditions
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request
 
 SCALES: Final = Resource(  # not served; only used to print a Scale as a Table

@@ -28,8 +28,8 @@ from control.registry.fielderrors import ErrorList, TooManyErrors
 from control.registry.kinds.core import NAMESPACES
 from control.registry.kinds.pods.lifecycle import grace_period
 from control.registry.resources import Resource, spec_of
-from steersman._document import Document
 from steersman.clock import parse_time, rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request, conflict
 
 ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector acts on

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from control.registry.resources import Resource
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.intree import DRIVERS
 
 _CONTAINER: Final = (

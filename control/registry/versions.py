@@ -19,7 +19,7 @@ from control.registry.codec import copy
 from control.registry.documents import overwrite
 from control.registry.fielderrors import ErrorList
 from control.registry.resources import Resource
-from steersman._document import Document
+from steersman.document import Document
 
 Convert = Callable[[Document], Document]
 

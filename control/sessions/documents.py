@@ -43,7 +43,7 @@ AGENT_CONDITIONS = frozenset(
 )
 
 
-class Document(KubeObject, frozen=True):
+class RawObject(KubeObject, frozen=True):
     """The metadata and the raw JSON of an object of any kind."""
 
     raw: bytes = b""
@@ -60,7 +60,7 @@ class Document(KubeObject, frozen=True):
         return cls(metadata=_metadata.decode(raw).metadata, raw=raw, digest=hash(raw))
 
 
-D = TypeVar("D", bound=type[Document])
+D = TypeVar("D", bound=type[RawObject])
 
 
 def of_kind(view: type[KubeObject]) -> Callable[[D], D]:
@@ -88,37 +88,37 @@ _attachment = msgspec.json.Decoder(VolumeAttachment)
 
 
 @of_kind(ConfigMap)
-class ConfigMapDocument(Document, frozen=True):
+class ConfigMapDocument(RawObject, frozen=True):
     """A ConfigMap."""
 
 
 @of_kind(Secret)
-class SecretDocument(Document, frozen=True):
+class SecretDocument(RawObject, frozen=True):
     """A Secret."""
 
 
 @of_kind(Namespace)
-class NamespaceDocument(Document, frozen=True):
+class NamespaceDocument(RawObject, frozen=True):
     """A Namespace."""
 
 
 @of_kind(RuntimeClass)
-class RuntimeClassDocument(Document, frozen=True):
+class RuntimeClassDocument(RawObject, frozen=True):
     """A RuntimeClass."""
 
 
 @of_kind(Service)
-class ServiceDocument(Document, frozen=True):
+class ServiceDocument(RawObject, frozen=True):
     """A Service."""
 
 
 @of_kind(EndpointSlice)
-class EndpointSliceDocument(Document, frozen=True):
+class EndpointSliceDocument(RawObject, frozen=True):
     """An EndpointSlice."""
 
 
 @of_kind(NetworkPolicy)
-class NetworkPolicyDocument(Document, frozen=True):
+class NetworkPolicyDocument(RawObject, frozen=True):
     """A NetworkPolicy; `policy` is its parsed form."""
 
     policy: ParsedNetworkPolicy = field(default_factory=lambda: ParsedNetworkPolicy("", NOBODY))
@@ -133,12 +133,12 @@ class NetworkPolicyDocument(Document, frozen=True):
 
 
 @of_kind(CSIDriver)
-class CSIDriverDocument(Document, frozen=True):
+class CSIDriverDocument(RawObject, frozen=True):
     """A CSIDriver."""
 
 
 @of_kind(VolumeAttachment)
-class VolumeAttachmentDocument(Document, frozen=True):
+class VolumeAttachmentDocument(RawObject, frozen=True):
     """A VolumeAttachment and its node."""
 
     node_name: str = ""
@@ -151,7 +151,7 @@ class VolumeAttachmentDocument(Document, frozen=True):
 
 
 @of_kind(TrashedVolume)
-class TrashedVolumeDocument(Document, frozen=True):
+class TrashedVolumeDocument(RawObject, frozen=True):
     """A TrashedVolume and the node that will erase it."""
 
     node_name: str = ""
@@ -164,7 +164,7 @@ class TrashedVolumeDocument(Document, frozen=True):
 
 
 @of_kind(PersistentVolumeClaim)
-class ClaimDocument(Document, frozen=True):
+class ClaimDocument(RawObject, frozen=True):
     """A PersistentVolumeClaim and the volume that it names."""
 
     volume_name: str = ""
@@ -177,7 +177,7 @@ class ClaimDocument(Document, frozen=True):
 
 
 @of_kind(PersistentVolume)
-class VolumeDocument(Document, frozen=True):
+class VolumeDocument(RawObject, frozen=True):
     """A PersistentVolume.
 
     Attributes:
@@ -214,7 +214,7 @@ def _secrets(volume: PersistentVolume) -> tuple[str, ...]:
 
 
 @of_kind(Node)
-class NodeDocument(Document, frozen=True):
+class NodeDocument(RawObject, frozen=True):
     """A Node. `short` is the reduced form for other nodes, and `lost` means that its Ready condition is Unknown."""
 
     pod_cidrs: tuple[str, ...] = ()
@@ -291,7 +291,7 @@ class NodeDocument(Document, frozen=True):
 
 
 @of_kind(Pod)
-class PodDocument(Document, frozen=True):
+class PodDocument(RawObject, frozen=True):
     """A Pod, with its node and the ConfigMaps, Secrets and claims ("namespace/name") that it references."""
 
     node_name: str = ""

@@ -34,12 +34,12 @@ from control.sessions.documents import (
     ClaimDocument,
     ConfigMapDocument,
     CSIDriverDocument,
-    Document,
     EndpointSliceDocument,
     NamespaceDocument,
     NetworkPolicyDocument,
     NodeDocument,
     PodDocument,
+    RawObject,
     RuntimeClassDocument,
     SecretDocument,
     ServiceDocument,
@@ -68,7 +68,7 @@ log = logging.getLogger(__name__)
 
 # Document bytes per message; large enough to be efficient, small enough not to delay heartbeats.
 MESSAGE_BYTES = 1 << 20
-KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
+KINDS: tuple[type[RawObject], ...] = (  # in the order in which they are sent
     NamespaceDocument,
     NodeDocument,
     RuntimeClassDocument,
@@ -92,7 +92,7 @@ OF_ONE_NODE: Final = (VolumeAttachmentDocument.KIND, TrashedVolumeDocument.KIND)
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 CUSTOM_DNS: Final = ("ConfigMap", corefile.KEY)  # every node needs it
 # The kinds that are watched by name only, and are not cached.
-NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
+NAMED: Final[dict[str, type[RawObject]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
 REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # the objects that a pod refers to, by kind
     "ConfigMap": attrgetter("config_maps"),
     "Secret": attrgetter("secrets"),
@@ -212,7 +212,7 @@ class Feeds:
         """The newest revision that any cache has seen."""
         return max(cache.revision for cache in self._caches.values())
 
-    def get(self, kind: str, key: str) -> Document | None:
+    def get(self, kind: str, key: str) -> RawObject | None:
         if kind in NAMED:
             try:
                 stored = self._store.peek(key_prefix(NAMED[kind]) + key)
@@ -242,7 +242,7 @@ class Feeds:
         feed.mark(self._policies.marks(node))
         return feed
 
-    def documents(self, kind: str) -> list[Document]:
+    def documents(self, kind: str) -> list[RawObject]:
         """Return all cached objects of a kind."""
         return self._caches[kind].list()
 
@@ -253,7 +253,7 @@ class Feeds:
         """
         self._listeners.append(changed)
 
-        def notify(old: Document | None, new: Document | None) -> None:
+        def notify(old: RawObject | None, new: RawObject | None) -> None:
             obj = new or old
             assert obj is not None
             changed(obj.KIND, obj.key)
@@ -271,11 +271,11 @@ class Feeds:
         for listeners in self._document_listeners.values():
             listeners.clear()
 
-    def _tell_listeners(self, kind: str, old: Document | None, new: Document | None) -> None:
+    def _tell_listeners(self, kind: str, old: RawObject | None, new: RawObject | None) -> None:
         for changed in self._document_listeners[kind]:
             changed(old, new)
 
-    def _proxies_changed(self, _old: Document | None, _new: Document | None) -> None:
+    def _proxies_changed(self, _old: RawObject | None, _new: RawObject | None) -> None:
         self.proxy_version += 1
 
     def need_for_proxies(self, edge: Iterable[Mark], mesh: Iterable[Mark]) -> None:
@@ -342,7 +342,7 @@ class Feeds:
         if kind in OF_ONE_NODE:
             return self._mark_for_own_node
 
-        def shared(old: Document | None, new: Document | None) -> None:
+        def shared(old: RawObject | None, new: RawObject | None) -> None:
             if old is not None and new is not None and old.digest == new.digest:
                 return
             self._pending_broadcast[kind, (new or old).key] = None  # type: ignore[union-attr]
@@ -543,7 +543,7 @@ class Feed:
         self._sent[mark] = state
         return watch_event(current, pb.WatchEvent.ADDED if last_sent is None else pb.WatchEvent.MODIFIED)
 
-    def _concerns(self, kind: str, key: str, current: Document) -> bool:
+    def _concerns(self, kind: str, key: str, current: RawObject) -> bool:
         if isinstance(current, PodDocument):
             return current.node_name == self.node
         return self._feeds.needed(kind, key, self.node)

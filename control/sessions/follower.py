@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from control.sessions.documents import Document
+from control.sessions.documents import RawObject
 from control.store.interface import Store, StoreError
 from steersman.cache import GATHER_S
 
@@ -16,7 +16,7 @@ Sleep = Callable[[float], Awaitable[None]]
 Changed = Callable[[str, str | None], None]  # kind and key; None means that any object may have changed
 
 
-def key_prefix(kind: type[Document]) -> str:
+def key_prefix(kind: type[RawObject]) -> str:
     """Return the store's key prefix for a kind in the core API group."""
     return f"/core/{kind.PLURAL}/"
 
@@ -24,7 +24,7 @@ def key_prefix(kind: type[Document]) -> str:
 class Follower:
     """Reports the keys of changed objects of one kind, without decoding the objects."""
 
-    def __init__(self, store: Store, kind: type[Document], changed: Changed, sleep: Sleep) -> None:
+    def __init__(self, store: Store, kind: type[RawObject], changed: Changed, sleep: Sleep) -> None:
         self.following = asyncio.Event()  # set once the watch has started; all later changes are reported
         self._store = store
         self._kind = kind

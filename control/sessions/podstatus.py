@@ -9,7 +9,7 @@ Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod).
 from __future__ import annotations
 
 from control.sessions.documents import AGENT_CONDITIONS
-from steersman._document import Document
+from steersman.document import Document
 
 FINISHED = ("Succeeded", "Failed")
 RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")

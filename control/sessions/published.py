@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from control.sessions.documents import Document, of_kind
+from control.sessions.documents import RawObject, of_kind
 from steersman.types import KubeObject, ObjectMeta
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import ProxyHost, ProxyPorts
@@ -17,28 +17,28 @@ Changed = Callable[[Any, Any], None]  # the old and the new document; None: ther
 
 
 @of_kind(ProxyHost)
-class ProxyHostDocument(Document, frozen=True):
+class ProxyHostDocument(RawObject, frozen=True):
     """A ProxyHost."""
 
 
 @of_kind(ProxyPorts)
-class ProxyPortsDocument(Document, frozen=True):
+class ProxyPortsDocument(RawObject, frozen=True):
     """A ProxyPorts."""
 
 
 @of_kind(PodPeer)
-class PodPeerDocument(Document, frozen=True):
+class PodPeerDocument(RawObject, frozen=True):
     """A PodPeer."""
 
 
-KINDS: Mapping[type[KubeObject], type[Document]] = {
+KINDS: Mapping[type[KubeObject], type[RawObject]] = {
     ProxyHost: ProxyHostDocument,
     ProxyPorts: ProxyPortsDocument,
     PodPeer: PodPeerDocument,
 }
 
 
-def document(obj: KubeObject) -> Document:
+def document(obj: KubeObject) -> RawObject:
     """Convert an object to a document.
 
     The UID is a hash of the content, so a node recognizes an unchanged document from any leader.
@@ -54,16 +54,16 @@ class Published:
 
     def __init__(self) -> None:
         self.revision = 0
-        self.documents: dict[str, Document] = {}
+        self.documents: dict[str, RawObject] = {}
         self._subscribers: list[Changed] = []
 
-    def get(self, namespace: str, name: str) -> Document | None:
+    def get(self, namespace: str, name: str) -> RawObject | None:
         return self.documents.get(f"{namespace}/{name}" if namespace else name)
 
     def subscribe(self, changed: Changed) -> None:
         self._subscribers.append(changed)
 
-    def publish(self, key: str, new: Document | None) -> None:
+    def publish(self, key: str, new: RawObject | None) -> None:
         """Replace the document with this key, or remove it if `new` is None."""
         old = self.documents.pop(key, None)
         if new is not None:

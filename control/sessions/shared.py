@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from control.sessions.documents import Document
+from control.sessions.documents import RawObject
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 
@@ -71,7 +71,7 @@ class SharedState:
         self._deletions = 0
         self._parts: dict[int, Sequence[Part]] = {}  # by starting position
 
-    def note(self, mark: Mark, current: Document | None) -> bool:
+    def note(self, mark: Mark, current: RawObject | None) -> bool:
         """Record an object's current state, or its deletion if None. Return whether nodes need an update."""
         old = self._entries.get(mark)
         known = old is not None and old.digest is not None
@@ -122,7 +122,7 @@ class SharedState:
         self._deletions -= len(sent)
 
 
-def _event(mark: Mark, uid: str, current: Document | None, *, known: bool) -> bytes:
+def _event(mark: Mark, uid: str, current: RawObject | None, *, known: bool) -> bytes:
     kind, key = mark
     if current is None:
         event = deleted(kind, key, uid)
@@ -144,7 +144,7 @@ def _parts(events: Iterator[bytes]) -> Iterator[Part]:
         yield Part(b"".join(gathered))
 
 
-def watch_event(document: Document, event_type: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
+def watch_event(document: RawObject, event_type: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
     """Build the watch event with an object's current state."""
     return pb.WatchEvent(
         kind=event_type,

@@ -11,8 +11,8 @@ import msgspec
 
 from control.sessions.documents import ClaimDocument, NodeDocument
 from control.sessions.feed import Feeds
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2

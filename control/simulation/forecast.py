@@ -18,7 +18,7 @@ from control.registry import Registry, Resource
 from control.simulation import damage
 from control.store.interface import KeyValue
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 from steersman.v1 import objects_pb2, simulation_pb2
 from steersman_common.changes import changes
 from steersman_common.savedobjects import controller_of

@@ -18,7 +18,7 @@ from control.ingress.nginx.values import PREFIX, SETTINGS_KEY
 from control.ingress.ownership import Ownership
 from control.ingress.rules import ALL
 from installer.upgradecheck.state import Affected, Cluster, label
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import ConfigMap, KubeObject, ObjectMeta, Service
 from steersman.types.ingress import Ingress
 from steersman.types.networking import NetworkPolicy

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple, TypeVar
 from installer.flags import Flags
 from installer.upgradecheck.hosts import HostFacts
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.types import KubeObject, Node
 from steersman_cli.machine import nodepages
 from steersman_common import versions

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from control.registry.kinds.pods import lifecycle
 from installer.upgradecheck.state import Affected, Cluster, label
 from node.pods import admission, storage
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import KubeObject, Pod
 from steersman_cli.compose.convert import PROJECT
 from steersman_common.podresources import sidecars

@@ -12,7 +12,7 @@ import click
 from lab.commands.base import Command
 from lab.lifecycle.provider import run
 from lab.topology import LabError
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import (
     DATA_FORMATS,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from steersman._document import Document
+from steersman.document import Document
 
 BUSYBOX: Final = "registry.lab/library/busybox:1.36"
 FRONTEND: Final = "registry.lab/guestbook/frontend"

@@ -15,7 +15,7 @@ from lab.drill.trash import trash_at_risk
 from lab.drill.verdict import Promise
 from lab.topology import Host, LabError, Topology
 from steersman import Client
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress

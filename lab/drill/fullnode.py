@@ -17,7 +17,7 @@ from lab.topology import LabError, Topology
 from node.metrics.host import Host
 from node.runtime.oci.cgroups import memory_limit_file
 from steersman import Client
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress

@@ -19,9 +19,9 @@ from lab.patience import patience
 from lab.topology import LabError, Topology
 from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress

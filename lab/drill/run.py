@@ -16,8 +16,8 @@ from lab.drill.watchers import InstanceCounter, Writer
 from lab.patience import patience
 from lab.topology import LabError, Topology
 from steersman import ApiError, Client
-from steersman._document import Document
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress

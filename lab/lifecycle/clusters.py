@@ -16,8 +16,8 @@ from lab.lifecycle.vagrant import VagrantProvider
 from lab.topology import LabError, check_name
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.types import Node

@@ -12,8 +12,8 @@ from typing import Final
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Filesystem, Interface
 from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 
 MIN_RATE_INTERVAL_S: Final = 1.0  # a reading that comes sooner reuses the previous rate
 

@@ -13,7 +13,7 @@ from node.devices.allocation import resources_status
 from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
 from node.podspec.resources import pod_totals
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types.core import Container, Pod, VolumeMount
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.images import namespaces

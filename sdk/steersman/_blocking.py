@@ -33,7 +33,7 @@ from steersman._objects import (
 from steersman.answers import Answer, Finding
 from steersman.client import AsyncClient
 from steersman.deprecation import renamed_parameters
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.traces import Trace
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.undoing import Undoing

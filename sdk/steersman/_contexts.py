@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from steersman._document import Document
 from steersman._tokens import ExecPlugin, IdToken, LoginError, TokenFile, TokenSource
+from steersman.document import Document
 
 _PATH_KEYS: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"

@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from steersman import policyworker
-from steersman.manifests import Document
+from steersman.document import Document
 
 DEFAULT_MEMORY_MIB: Final = 256
 

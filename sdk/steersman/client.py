@@ -30,8 +30,9 @@ from steersman._client.watches import RESUME_BACKOFF_S
 from steersman._client.writes import Writes
 from steersman.answers import Answer, Finding
 from steersman.clock import Entropy, SystemEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document, manifests
+from steersman.manifests import manifests
 from steersman.traces import Trace
 from steersman.transport import DEFAULT_TIMEOUT_S, Duplex, GrpcTransport, Transport
 from steersman.types import KubeObject

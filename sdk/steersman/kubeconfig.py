@@ -15,9 +15,9 @@ from typing import Any, Final
 import yaml
 
 from steersman import goyaml
-from steersman._document import Document as Document  # noqa: PLC0414 - exported
 from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
+from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2
 

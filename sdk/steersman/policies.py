@@ -36,7 +36,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final, TypeVar
 
-Document = dict[str, Any]
+from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
+
 F = TypeVar("F", bound=Callable[..., Any])
 WRITES: Final = ("CREATE", "UPDATE")
 

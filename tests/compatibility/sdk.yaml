@@ -380,6 +380,8 @@ steersman.deprecation.renamed_names: '(module, **names)'
 steersman.deprecation.renamed_parameters: (**names)
 steersman.deprecation.warn_internal_module: (module)
 steersman.deprecation.warn_moved_module: '(old, new)'
+steersman.document: module
+steersman.document.annotations_of: (document)
 steersman.errors: module
 steersman.errors.ApiError: 'class Exception (reason, message, *, code=0, group='''', kind='''', name='''', causes=(), retry_after=0, continue_token='''')'
 steersman.errors.ApiError.from_proto: (status)

@@ -14,9 +14,10 @@ from typing import Any
 
 from lab import cluster, images
 from lab.drill.applications import stateful_set
+from steersman.document import Document
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import parse
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 from tests.support.ports import free_ports
 
 IMAGE, NAMESPACE, POD = "postgres:local", "shop", "db-0"

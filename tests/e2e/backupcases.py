@@ -8,9 +8,10 @@ import subprocess
 from pathlib import Path
 
 from lab.drill.applications import BUSYBOX, stateful_set
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.localvolumes import PROVISIONER
-from tests.e2e.raised import STEER, Document, Lab, eventually
+from tests.e2e.raised import STEER, Lab, eventually
 
 NAMESPACE, POD = "cases", "app-0"
 HOOKS = {

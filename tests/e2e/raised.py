@@ -16,10 +16,11 @@ from typing import Any, TypeVar
 from urllib.request import urlopen
 
 from lab import cgroups, faults, hosts
-from lab.drill.applications import BUSYBOX, FRONTEND, Document, deployment, pod, service
+from lab.drill.applications import BUSYBOX, FRONTEND, deployment, pod, service
 from lab.drill.requests import uptime, visitor
 from lab.topology import GRPC_PORT, Topology
 from steersman import ApiError, Client
+from steersman.document import Document
 from steersman.types import KubeObject, Node, Pod
 from tests.support.claims import Claim, clear_abandoned, own_name
 from tests.support.copies import quick_steer

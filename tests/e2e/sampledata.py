@@ -12,11 +12,12 @@ from uuid import uuid4
 
 from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.listing import Volume, list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_common import localvolumes as local
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 from tests.support.restic import create_repository
 
 HOOK = "{}.hook.backup.velero.io/command"

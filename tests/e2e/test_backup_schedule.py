@@ -17,8 +17,9 @@ import pytest
 from lab.restrictions import BACKUP_DIRECTORY
 from net.kernel import netns
 from steersman.clock import SystemClock, parse_time
+from steersman.document import Document
 from tests.e2e.backup import s3, sftp
-from tests.e2e.raised import Document, Lab, eventually, own_topology
+from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import HOOK, database
 
 pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd"), pytest.mark.timeout(1800)]

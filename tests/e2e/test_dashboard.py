@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page
 
-from tests.e2e.raised import BUSYBOX, ROOT, Document, Lab, deployment, eventually, pod, service
+from steersman.document import Document
+from tests.e2e.raised import BUSYBOX, ROOT, Lab, deployment, eventually, pod, service
 from tests.support.browser import AXE, SERIOUS_VIOLATIONS, new_page, steer_ui
 
 pytestmark = pytest.mark.suite("dashboard")

@@ -22,6 +22,7 @@ import pytest
 
 from lab import images
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman_cli.images.archives import ArchiveWriter
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
 from steersman_cli.migration.reader import READER_LABEL
@@ -29,7 +30,7 @@ from steersman_common.images.reference import parse
 from tests.e2e.advice import follow
 from tests.e2e.backup import IMAGE, PSQL, postgres_image
 from tests.e2e.labs import raised
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 from tests.interruptions import Fault, Point, Result, Scenario, interrupt_each_step, run
 
 pytestmark = [pytest.mark.suite("migration"), pytest.mark.needs("kubernetes", "postgresql", "getfattr")]

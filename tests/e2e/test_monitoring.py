@@ -18,8 +18,9 @@ import yaml
 
 from lab import cluster, images, registry_images
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
+from steersman.document import Document
 from tests.e2e.labs import STORE
-from tests.e2e.raised import BUSYBOX, ROOT, Document, Lab, eventually, pod
+from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
 EXAMPLE = ROOT / "examples" / "metrics" / "counter.yaml"

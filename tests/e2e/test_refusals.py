@@ -12,16 +12,14 @@ import ssl
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 
 from lab.topology import GRPC_PORT
+from steersman.document import Document
 from tests.e2e.labs import assert_no_traceback
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
-
-Document = dict[str, Any]
 
 
 def changed(document: Document, change: Callable[[Document], object]) -> str:

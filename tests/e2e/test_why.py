@@ -7,11 +7,12 @@ import shlex
 
 import pytest
 
+from steersman.document import Document
 from tests.e2e.diagnoses.cases import HERE, generate, load_changes
 from tests.e2e.diagnoses.judge import Judge, Result
 from tests.e2e.diagnoses.scoring import Verdict, verdict
 from tests.e2e.diagnoses.shorthand import manifest
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 
 SAMPLE = {"unknown-flag": True, "env-from-reference": False}  # whether the application runs first
 

@@ -29,9 +29,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.localvolumes import DEFAULT_PARENT, LAYOUT
-from tests.e2e.raised import POLL_S, Document, Lab, eventually, own_topology, pod, uptime
+from tests.e2e.raised import POLL_S, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (
     f"i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep {POLL_S / 2}; do i=$((i+1)); "

@@ -10,9 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
-from lab.drill.applications import Document, deployment, pod, service
+from lab.drill.applications import deployment, pod, service
 from lab.topology import Host
 from steersman import ApiError, Client
+from steersman.document import Document
 from steersman.types import Pod
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import WEBSITE, Site

@@ -32,8 +32,8 @@ from typing import Any, Final
 
 import msgspec
 
-from steersman._document import Document
 from steersman.clock import parse_time
+from steersman.document import Document
 from steersman_cli.backup.restic import BackupError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
 from steersman_common import snapshots

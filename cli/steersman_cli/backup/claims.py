@@ -17,9 +17,9 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from steersman import quantity
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume

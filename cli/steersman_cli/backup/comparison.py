@@ -13,8 +13,8 @@ from itertools import zip_longest
 from types import SimpleNamespace
 from typing import IO, cast
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.backup.catalog import Backup, Part
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.recovery import VolumeError

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.selection import of_kind
 from steersman_common import localvolumes as local

@@ -16,9 +16,9 @@ from typing import Final
 
 import msgspec
 
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy, rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION

@@ -9,7 +9,7 @@ import zlib
 from collections.abc import Callable
 from typing import Any, Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman.manifests import manifests
 from steersman_cli.backup.restic import BackupError
 

@@ -7,8 +7,8 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman_cli.backup import catalog
 from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic

@@ -18,9 +18,9 @@ from typing import Final
 
 import msgspec
 
-from steersman._document import Document
 from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.backup import catalog, images

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
 from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare

@@ -10,7 +10,7 @@ import asyncio
 from dataclasses import replace
 from typing import Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.backup import catalog
 from steersman_cli.backup.catalog import SavedVolume
 from steersman_cli.backup.claims import VolumeRestorer

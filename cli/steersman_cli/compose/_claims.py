@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose import _binds
 from steersman_common.trash import RESTORED_CLAIM
 

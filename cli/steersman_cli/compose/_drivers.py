@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose.notes import Notes
 
 

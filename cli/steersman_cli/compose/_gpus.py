@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose.notes import Notes
 
 GPU: Final = "nvidia.com/gpu"

@@ -16,8 +16,8 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from steersman import streams
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose import _binds, _pods, networking

@@ -10,8 +10,8 @@ import copy
 from collections.abc import Collection
 from dataclasses import replace
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.compose import _binds
 from steersman_cli.compose._states import ONE_OFF, POLL_S, Container

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import PodStorage, object_name
 from steersman_common import sysctls

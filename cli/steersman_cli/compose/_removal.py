@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose import _binds, _states

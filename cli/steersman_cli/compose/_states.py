@@ -6,8 +6,8 @@ import asyncio
 from dataclasses import dataclass
 from typing import Final
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 from steersman_cli.compose._gpus import GPU

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose._gpus import GPU, gpu_count, gpu_environment
 from steersman_cli.compose.notes import Notes
 from steersman_common.containeroptions import health_command

@@ -19,8 +19,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from steersman._document import Document
 from steersman.deprecation import renamed_names
+from steersman.document import Document
 from steersman_cli.compose import _binds, _claims, _colocation, _pods, networking, scheduling
 from steersman_cli.compose._claims import PROJECT as PROJECT  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.containers import container, seconds

@@ -7,8 +7,8 @@ import ipaddress
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from steersman._document import Document
 from steersman.deprecation import renamed_names
+from steersman.document import Document
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import object_name
 from steersman_common import shell

@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.deprecation import renamed_names
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Job, Pod  # noqa: F401 - released names of this module
 from steersman_cli.compose import _binds, _claims, _legacy, _removal, _states, networking

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.compose._gpus import uses_gpus
 from steersman_cli.compose.notes import Notes
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from steersman._document import Document
 from steersman.deprecation import renamed_names
+from steersman.document import Document
 from steersman_cli.compose import _binds, _claims, _drivers
 from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.notes import Notes

@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.jsonpath import JsonPathError, Template, relaxed
 
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 import click
 import msgspec
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman.texts import read_text
 from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_rows

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_common.notfound import ignoring
 
 METRICS: Final = "metrics.k8s.io/v1beta1/PersistentVolumeClaimMetrics"

@@ -7,7 +7,7 @@ import json
 import click
 
 from steersman._mergepatch import merge_patch
-from steersman.manifests import Document
+from steersman.document import Document
 
 overrides_option = click.option(
     "--overrides", default="", metavar="JSON", help="Inline JSON that is merged into the generated object."

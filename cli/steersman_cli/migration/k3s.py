@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from steersman._document import Document, annotations_of
+from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, name, namespace
 from steersman_cli.migration.network import BUILT_IN, class_of, controller_here
 from steersman_cli.migration.plan import Level, Plan

@@ -12,10 +12,10 @@ from contextlib import aclosing, contextmanager
 from dataclasses import replace
 from typing import Final
 
-from steersman._document import Document, annotations_of
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.backup.claims import new_volume

@@ -6,7 +6,7 @@ import copy
 import re
 from typing import Any, Final
 
-from steersman._document import Document, annotations_of
+from steersman.document import Document, annotations_of
 from steersman.types import ConfigMap
 from steersman.types.ingress import Ingress
 from steersman_cli.migration.inventory import containers_of, key, name, namespace, title, uid

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.migration.inventory import CLAIM, Inventory, title, uid
 from steersman_common.savedobjects import ORDER, controller_of, core_kind, is_history
 

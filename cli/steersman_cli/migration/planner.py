@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from steersman._document import Document, annotations_of
 from steersman.client import AsyncClient
+from steersman.document import Document, annotations_of
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import ObjectWriter, is_blank_default_account
 from steersman_cli.migration import k3s, network, selection, stopping, storage, workloads

@@ -15,8 +15,8 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
-from steersman._document import Document
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.document import Document
 from steersman_cli.migration.inventory import READER_LABEL, Inventory, mounts_of, name, namespace, title
 from steersman_cli.migration.source import TIMEOUT_S, MigrationError, Source, kubectl_error
 from steersman_cli.volumes.transfer import CHUNK

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, cast
 
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman.transport import Transport

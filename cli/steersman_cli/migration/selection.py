@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from steersman._document import Document, annotations_of
+from steersman.document import Document, annotations_of
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import is_blank_default_account
 from steersman_cli.migration.inventory import CLAIM, Inventory, key, labels_of, name, namespace, uid, volumes_of

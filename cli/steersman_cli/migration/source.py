@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.migration.inventory import Inventory
 from steersman_common.savedobjects import group_and_kind
 

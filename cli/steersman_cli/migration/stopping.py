@@ -13,9 +13,9 @@ from collections.abc import Collection, Sequence
 from functools import reduce
 from typing import Any, Final
 
-from steersman._document import Document, annotations_of
 from steersman._mergepatch import merge_patch
 from steersman.clock import SystemClock
+from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import (
     WORKLOADS,
     Inventory,

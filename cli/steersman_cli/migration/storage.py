@@ -11,7 +11,7 @@ from itertools import permutations
 from pathlib import PurePosixPath
 from typing import Final
 
-from steersman._document import Document, annotations_of
+from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace, title, uid, volumes_of
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
 from steersman_common import localvolumes as local

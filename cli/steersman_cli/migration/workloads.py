@@ -9,8 +9,8 @@ import json
 import re
 from typing import Final
 
-from steersman._document import Document, annotations_of
 from steersman._mergepatch import merge_patch
+from steersman.document import Document, annotations_of
 from steersman_cli.migration import stopping
 from steersman_cli.migration.inventory import (
     CLAIM,

@@ -10,8 +10,8 @@ from pathlib import PurePosixPath
 from typing import Final
 from urllib.parse import urlencode
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.replacement import JOURNAL

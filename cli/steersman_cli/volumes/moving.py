@@ -15,9 +15,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 
-from steersman._document import Document, annotations_of
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare, list_volumes

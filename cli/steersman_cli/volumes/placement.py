@@ -9,8 +9,8 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import Final
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.volumes import recovery

@@ -14,9 +14,9 @@ from typing import Final
 import click
 
 from steersman import quantity
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.volumes import replacement

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, until
 from steersman_common import volumedata
 from steersman_common.notfound import or_none

@@ -11,7 +11,7 @@ from __future__ import annotations
 from control.api.authentication.authenticator import Authenticator, CredentialError
 from control.api.virtual import Virtual
 from control.ca.identity import Caller, user_info
-from control.registry import Document
+from steersman.document import Document
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
 

@@ -22,8 +22,9 @@ from control.api.authentication.service_accounts import (
 )
 from control.api.context import ApiContext
 from control.ca.identity import Caller, anonymous
-from control.registry import Document, Resource
+from control.registry import Resource
 from control.registry.fielderrors import ErrorList
+from steersman.document import Document
 from steersman.errors import bad_request, conflict, forbidden, not_found
 from steersman.v1 import objects_pb2 as pb
 

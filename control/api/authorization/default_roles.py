@@ -36,7 +36,7 @@ from control.api.authorization.notation import (
 from control.api.authorization.rules import EVERYTHING, Rule
 from control.ca.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.images import namespaces
 
 LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}

@@ -22,8 +22,9 @@ from control.api.authorization.access import Access
 from control.api.authorization.authorizer import ClusterAuthorizer, is_superuser
 from control.api.authorization.rules import EVERYTHING, Rule, compact, missing, quoted, rights_in
 from control.ca.identity import Caller
-from control.registry import Document, Resource
+from control.registry import Resource
 from control.registry.kinds.rbac import GROUP
+from steersman.document import Document
 from steersman.errors import ApiError, forbidden, not_found
 
 RIGHTS_LIMIT = 50_000  # the most permissions that are checked in one role; the default role `admin` has about 500

@@ -18,8 +18,8 @@ import msgspec
 
 from control.api.authorization.default_roles import AUTOUPDATE, documents
 from control.api.authorization.rules import Rule, missing
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 
 log = logging.getLogger("control.bootstrap")

@@ -12,10 +12,10 @@ from control.api.authorization.authorizer import ClusterAuthorizer
 from control.api.authorization.rules import Rule
 from control.api.virtual import Virtual
 from control.ca.identity import Caller
-from control.registry import Document
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds import reviews
 from control.registry.kinds.reviews import AUTHORIZATION
+from steersman.document import Document
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
 

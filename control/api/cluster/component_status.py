@@ -17,7 +17,7 @@ from control.api.virtual import Virtual, selected
 from control.ca.identity import Caller
 from control.registry.kinds.events import COMPONENT_STATUSES
 from control.store.interface import StoreError
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import not_found
 
 # The timeout of a linearizable read: well above an election's duration, and below clients' timeouts.

@@ -22,8 +22,8 @@ from control.registry.custom.naming import accepted
 from control.registry.documents import condition
 from control.registry.fielderrors import at
 from control.store.interface import Event, KeyValue
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

@@ -25,7 +25,7 @@ from control.api.context import ApiContext
 from control.registry.custom.definitions import DEFINITIONS, is_established
 from control.registry.custom.kinds import Converter, CustomKind, kinds_of
 from control.watchdog import WATCHDOG, Attempt
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 
 log = logging.getLogger("control.customresources")

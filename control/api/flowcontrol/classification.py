@@ -13,8 +13,6 @@ from control.ca.identity import ACCOUNT_PREFIX, Caller
 
 ANY: Final = "*"
 
-Document = Mapping[str, Any]
-
 
 class RequestDigest(NamedTuple):
     """A request's verb and target: a resource (with its subresource, as in `pods/status`), or a non-resource `path`."""
@@ -26,23 +24,23 @@ class RequestDigest(NamedTuple):
     path: str = ""
 
 
-def in_order(schemas: Iterable[Document]) -> list[Document]:
+def in_order(schemas: Iterable[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
     """Sort FlowSchemas into matching order."""
     return sorted(schemas, key=lambda schema: (schema["spec"]["matchingPrecedence"], schema["metadata"]["name"]))
 
 
-def match(schemas: Iterable[Document], caller: Caller, request: RequestDigest) -> Document | None:
+def match(schemas: Iterable[Mapping[str, Any]], caller: Caller, request: RequestDigest) -> Mapping[str, Any] | None:
     """Return the first of the FlowSchemas that a request matches."""
     return next((schema for schema in schemas if _matches(schema["spec"], caller, request)), None)
 
 
-def distinguisher(spec: Document, caller: Caller, request: RequestDigest) -> str:
+def distinguisher(spec: Mapping[str, Any], caller: Caller, request: RequestDigest) -> str:
     """Return the user or namespace that separates a request's flow from the other flows of its FlowSchema."""
     method = (spec.get("distinguisherMethod") or {}).get("type")
     return caller.user if method == "ByUser" else request.namespace if method == "ByNamespace" else ""
 
 
-def _matches(spec: Document, caller: Caller, request: RequestDigest) -> bool:
+def _matches(spec: Mapping[str, Any], caller: Caller, request: RequestDigest) -> bool:
     return any(
         any(_matches_subject(subject, caller) for subject in rule["subjects"])
         and (
@@ -54,7 +52,7 @@ def _matches(spec: Document, caller: Caller, request: RequestDigest) -> bool:
     )
 
 
-def _matches_subject(subject: Document, caller: Caller) -> bool:
+def _matches_subject(subject: Mapping[str, Any], caller: Caller) -> bool:
     match subject["kind"]:
         case "User":
             return subject["user"]["name"] in (ANY, caller.user)
@@ -67,12 +65,12 @@ def _matches_subject(subject: Document, caller: Caller) -> bool:
     return False
 
 
-def _has(rule: Document, field: str, value: str) -> bool:
+def _has(rule: Mapping[str, Any], field: str, value: str) -> bool:
     values = rule.get(field) or ()
     return ANY in values or value in values
 
 
-def _covers(rule: Document, request: RequestDigest) -> bool:
+def _covers(rule: Mapping[str, Any], request: RequestDigest) -> bool:
     return (
         _has(rule, "verbs", request.verb)
         and _has(rule, "apiGroups", request.group)
@@ -81,7 +79,7 @@ def _covers(rule: Document, request: RequestDigest) -> bool:
     )
 
 
-def _covers_path(rule: Document, request: RequestDigest) -> bool:
+def _covers_path(rule: Mapping[str, Any], request: RequestDigest) -> bool:
     """Return whether a non-resource rule covers a request. A URL that ends with `/*` matches every path below it."""
     return _has(rule, "verbs", request.verb) and (
         _has(rule, "nonResourceURLs", request.path)

@@ -10,7 +10,7 @@ from typing import Final
 
 from control.ca.identity import ACCOUNTS, AUTHENTICATED, MASTERS, NODES, UNAUTHENTICATED
 from control.registry.kinds.flowcontrol import ANY, FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
-from steersman._document import Document
+from steersman.document import Document
 
 AUTOUPDATE: Final = "apf.kubernetes.io/autoupdate-spec"  # annotation: whether a changed spec is reset
 MANDATORY: Final = frozenset(("exempt", "catch-all"))

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
@@ -23,7 +23,7 @@ from multidict import istr
 from prometheus_client import CollectorRegistry
 
 from control import registry
-from control.api.flowcontrol.classification import Document, RequestDigest, distinguisher, in_order, match
+from control.api.flowcontrol.classification import RequestDigest, distinguisher, in_order, match
 from control.api.flowcontrol.defaults import LEVELS, MANDATORY, SCHEMAS
 from control.api.flowcontrol.levels import Flow, PriorityLevels, Seat, Tally
 from control.api.flowcontrol.metrics import FlowMetrics
@@ -32,6 +32,7 @@ from control.ca.identity import Caller
 from control.registry.kinds.flowcontrol import FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
 from control.store.interface import Store
 from steersman.clock import Clock
+from steersman.document import Document
 from steersman.errors import ApiError
 
 log = logging.getLogger("control.api")
@@ -56,7 +57,7 @@ class FlowControl:
         self._now = clock.monotonic
         self._wait_s = wait_s
         self._levels = PriorityLevels(seats)
-        self._schemas: list[Document] = []
+        self._schemas: list[Mapping[str, Any]] = []
         self._flow_cache: dict[Hashable, Flow | None] = {}
         self._tallies: dict[tuple[str, str], Tally] = {}  # by level and FlowSchema
         metrics.register(FlowMetrics(self._levels, self._tallies))
@@ -176,7 +177,7 @@ def _decoded(kv: Any) -> Document:
     return registry.decode_stored(kv.value)
 
 
-def _level_of(schema: Document) -> str:
+def _level_of(schema: Mapping[str, Any]) -> str:
     return str(schema["spec"]["priorityLevelConfiguration"]["name"])
 
 

@@ -19,9 +19,9 @@ from control.api.context import ApiContext
 from control.api.flowcontrol.defaults import AUTOUPDATE, LEVELS, MANDATORY, SCHEMAS
 from control.api.flowcontrol.flows import PREFIX
 from control.registry.kinds.flowcontrol import FLOW_SCHEMAS, PRIORITY_LEVELS
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError
 
 log = logging.getLogger("control.bootstrap")

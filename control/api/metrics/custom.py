@@ -27,8 +27,8 @@ from control.autoscale.replicas import Sample, UnusableMetricError
 from control.ca import identity
 from control.registry import Resource
 from steersman import quantity, selectors
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.selectors import Selector
 

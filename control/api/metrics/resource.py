@@ -23,8 +23,8 @@ from control.autoscale.usage_history import Owners
 from control.ca.identity import Caller
 from control.registry.kinds.metrics import CLAIM_METRICS, NODE_METRICS, POD_METRICS, cpu_text, memory_text
 from control.registry.resources import Resource
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import not_found
 from steersman.types import KubeObject, ObjectMeta, OwnerReference
 from steersman.v1 import objects_pb2 as pb

@@ -21,7 +21,7 @@ from control.api.pythonpolicies.definition import GROUP, PLURAL, PREFIX, WORKING
 from control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError, check_sandbox
 from control.registry import Resource
 from control.store.interface import Watch
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import Cause
 
 log = logging.getLogger("control.policies")

@@ -18,8 +18,8 @@ from control.api.pythonpolicies.definition import GROUP, KIND, WORKING
 from control.api.pythonpolicies.process import PolicyError
 from control.ca.identity import AUTHENTICATED, Caller
 from steersman import ApiError, AsyncClient
-from steersman._document import Document
 from steersman.clock import Clock, Entropy, rfc3339
+from steersman.document import Document
 from steersman_common.cancellation import cancel_all
 
 log = logging.getLogger("control.policies")

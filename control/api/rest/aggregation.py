@@ -36,8 +36,8 @@ from control.ca.identity import MEMBER_PREFIX, Caller
 from control.registry.custom.kinds import version_order
 from control.registry.kinds.apiregistration import API_SERVICES, availability
 from control.transport.http import body_of
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
 

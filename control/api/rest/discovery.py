@@ -22,7 +22,7 @@ from control.api.rest.negotiation import (
 )
 from control.registry import Registry, Resource
 from control.registry.custom.kinds import version_order
-from steersman._document import Document
+from steersman.document import Document
 
 AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
 AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")

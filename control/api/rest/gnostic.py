@@ -13,11 +13,10 @@ import msgspec
 
 from control.api.rest.protobuf.wire import block, integer
 
-Document = Mapping[str, Any]
 Writer = Callable[[Any], bytes]
 
 
-def encode(document: Document) -> bytes:
+def encode(document: Mapping[str, Any]) -> bytes:
     """Encode an OpenAPI v2 document."""
     info = _message(document["info"], _INFO)
     paths = b"".join(
@@ -38,7 +37,7 @@ def _yaml(value: Any) -> bytes:
     return block(2, msgspec.json.encode(value) + b"\n")
 
 
-def _message(value: Document, table: Mapping[str, tuple[int, Writer]], extensions: int = 0) -> bytes:
+def _message(value: Mapping[str, Any], table: Mapping[str, tuple[int, Writer]], extensions: int = 0) -> bytes:
     """Encode the fields listed in `table`, in its order. `extensions` is the field number for `x-…` keys."""
     out = []
     for name, (number, writer) in table.items():
@@ -61,7 +60,7 @@ def _message(value: Document, table: Mapping[str, tuple[int, Writer]], extension
     return b"".join(out)
 
 
-def _schema(value: Document) -> bytes:
+def _schema(value: Mapping[str, Any]) -> bytes:
     return _message(value, _SCHEMA, 31)
 
 
@@ -69,23 +68,23 @@ def _types(value: str) -> bytes:
     return block(1, _text(value))
 
 
-def _items(value: Document) -> bytes:
+def _items(value: Mapping[str, Any]) -> bytes:
     return block(1, _schema(value))
 
 
-def _properties(value: Document) -> bytes:
+def _properties(value: Mapping[str, Any]) -> bytes:
     return b"".join(block(1, block(1, _text(name)) + block(2, _schema(schema))) for name, schema in value.items())
 
 
-def _path_item(value: Document) -> bytes:
+def _path_item(value: Mapping[str, Any]) -> bytes:
     return _message(value, _PATH_ITEM)
 
 
-def _operation(value: Document) -> bytes:
+def _operation(value: Mapping[str, Any]) -> bytes:
     return _message(value, _OPERATION, 13)
 
 
-def _parameters_item(value: Document) -> bytes:
+def _parameters_item(value: Mapping[str, Any]) -> bytes:
     """Encode a parameter, wrapped in ParametersItem, Parameter and the message for its location."""
     match value["in"]:
         case "body":
@@ -95,7 +94,7 @@ def _parameters_item(value: Document) -> bytes:
     return block(1, block(2, block(4, _message(value, _PATH_PARAMETER, 22))))
 
 
-def _responses(value: Document) -> bytes:
+def _responses(value: Mapping[str, Any]) -> bytes:
     out = []
     for code, response in value.items():
         encoded = block(1, _text(response["description"]))

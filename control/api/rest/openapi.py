@@ -22,7 +22,7 @@ from control.api.rest import gnostic
 from control.api.rest.discovery import SUBRESOURCE_KINDS, SUBRESOURCE_VERBS
 from control.api.rest.negotiation import ANYTHING, JSON_TYPE, media_ranges, not_acceptable
 from control.registry import Registry, Resource, schemas
-from steersman._document import Document
+from steersman.document import Document
 
 META: Final = schemas.META
 STATUS: Final = META + "Status"

@@ -39,7 +39,7 @@ from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, REVI
 from control.registry.patches import json_patch
 from control.registry.policies.compiled import condition
 from control.store.interface import Watch
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import REASONS, ApiError, bad_request
 
 log = logging.getLogger("control.webhooks")

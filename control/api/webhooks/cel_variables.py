@@ -11,7 +11,7 @@ from control.api.context import ApiContext
 from control.api.webhooks.matching import review_request
 from control.ca.identity import Caller, service_account
 from control.registry import Resource
-from steersman._document import Document
+from steersman.document import Document
 
 
 def values_of(

@@ -14,8 +14,8 @@ import msgspec
 from control.api.webhooks.client import WebhookClient, WebhookError
 from control.registry.custom.definitions import CONVERSION_REVIEWS
 from control.registry.custom.kinds import Converter
-from steersman._document import Document
 from steersman.clock import Entropy
+from steersman.document import Document
 from steersman.errors import ApiError
 
 TIMEOUT_S: Final = 30.0  # the same as in Kubernetes

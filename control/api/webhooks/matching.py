@@ -9,7 +9,7 @@ from control.admission import Request, View
 from control.ca.identity import user_info
 from control.registry import Resource
 from control.registry.selectors import parsed
-from steersman._document import Document
+from steersman.document import Document
 
 OPTIONS: Final = {"CREATE": "CreateOptions", "UPDATE": "UpdateOptions", "DELETE": "DeleteOptions"}  # CONNECT has none
 

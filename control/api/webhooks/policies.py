@@ -27,7 +27,7 @@ from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS
 from control.registry.patches import json_patch
 from control.registry.policies.compiled import CompiledPolicy, Failure, changes, compile_policy, evaluate
 from control.registry.selectors import parsed
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import REASONS, ApiError, Cause
 
 # The audit annotation that lists the failures with the action Audit, as a JSON array.

@@ -10,7 +10,8 @@ import msgspec
 from control import registry
 from control.admission import Request
 from control.api import conversion
-from control.registry import Document, Registry, Resource
+from control.registry import Registry, Resource
+from steersman.document import Document
 
 
 def equivalents(kinds: Registry, resource: Resource) -> tuple[Resource, ...]:

@@ -26,7 +26,7 @@ from control.registry import Resource, decode_stored
 from control.registry.kinds import services
 from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges
 from control.store.interface import Delete, Put
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, Cause, invalid
 from steersman_common.ipfamilies import IPV6, Network, canonical, family_of
 

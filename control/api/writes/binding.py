@@ -15,7 +15,7 @@ from control.api.writes.plans import CHANGED, Change
 from control.ca.identity import Caller
 from control.registry import Resource
 from control.store.interface import Put
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
 

@@ -25,8 +25,8 @@ from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Keys, Op
 from control.ca.identity import Caller
 from control.store.interface import KeyValue, Put
-from steersman._document import Document
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError, Cause, forbidden
 from steersman.selectors import from_label_selector
 from steersman.types.meta import LabelSelector

@@ -15,7 +15,7 @@ from control.api.context import ApiContext
 from control.ca.identity import Caller
 from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

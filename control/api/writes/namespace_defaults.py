@@ -13,7 +13,7 @@ from control import registry
 from control.admission.serviceaccount import DEFAULT_ACCOUNT, ROOT_CA
 from control.api.context import ApiContext
 from control.store.interface import Put
-from steersman.manifests import Document
+from steersman.document import Document
 
 DESCRIPTION: Final = "kubernetes.io/description"
 

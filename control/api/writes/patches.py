@@ -22,8 +22,8 @@ from control.registry import Resource, codec, managedfields
 from control.registry.fielderrors import format_value
 from control.registry.patches import json_patch
 from control.registry.strategy import STALE
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
 

@@ -38,7 +38,7 @@ from control.registry.kinds.core import NAMESPACES
 from control.registry.managedfields import Entry, same_but_time
 from control.registry.strategy import STALE
 from control.store.interface import Check, Committed, Delete, KeyValue, Put
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, already_exists, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
 

@@ -19,7 +19,7 @@ from control.api.context import ApiContext
 from control.registry import Resource, decode_stored, encode
 from control.registry.kinds.quotas import RESOURCE_QUOTAS
 from control.store.interface import Check, Delete, Put
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 
 ORDER: Final = "/allocations/quotas/"

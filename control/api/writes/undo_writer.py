@@ -16,7 +16,7 @@ import msgspec
 
 from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import undo_actor
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 

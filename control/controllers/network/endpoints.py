@@ -22,8 +22,8 @@ from control.controllers.framework.controller import (
 )
 from control.controllers.network.endpointslice import SERVICE_LABEL, service_of
 from control.views.kinds import Endpoints
-from steersman._document import Document
 from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Result
+from steersman.document import Document
 from steersman.types import EndpointSlice, Service
 from steersman_common.ipfamilies import families_of
 

@@ -36,9 +36,9 @@ from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network import topologyhints
 from control.views.kinds import Pod
 from steersman import quantity
-from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
+from steersman.document import Document
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, KubeObject, Node, Service, core
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone

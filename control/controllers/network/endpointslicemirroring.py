@@ -26,9 +26,9 @@ from control.controllers.network.endpointslice import (
     slice_document,
 )
 from control.views.kinds import Endpoints
-from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
+from steersman.document import Document
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointPort
 

@@ -34,7 +34,7 @@ from control.views.kinds import EventAge
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
 from steersman_common import nodebalancer

@@ -18,7 +18,7 @@ from control.controllers.workloads.revisions import HASH_LABEL
 from control.scheduler.nodeselector import selects
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE, tolerates
 from control.views.kinds import DaemonSet, Pod, PodSpec
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
 

@@ -14,10 +14,10 @@ import msgspec
 
 from control.controllers.framework.ownerreferences import controller_reference
 from control.views.kinds import Pod
-from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
 from steersman._wallclock import elapsed_s
+from steersman.document import Document
 from steersman.types import KubeObject
 
 BURST: Final = 500  # pods created or deleted in one round: larger steps would hold other work up too long

@@ -19,8 +19,8 @@ from control.controllers.framework.dependents import selector_of
 from control.controllers.framework.ownerreferences import claim, controller_reference
 from control.controllers.workloads.rollout import NAME_MAX, template_hash
 from control.views.kinds import ControllerRevision, DaemonSet, StatefulSet
-from steersman._document import Document
 from steersman._reconciliation.intents import Create, Delete, Patch, Plan
+from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.names import LABEL_MAX
 

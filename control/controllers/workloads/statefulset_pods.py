@@ -18,9 +18,9 @@ from control.controllers.workloads.pods import pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
 from control.views.kinds import Pod, StatefulSet
 from steersman import quantity
-from steersman._document import Document
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Patch, Plan, RecordEvent
+from steersman.document import Document
 from steersman.types import KubeObject
 from steersman.types.meta import OwnerReference
 from steersman.types.storage import PersistentVolumeClaim

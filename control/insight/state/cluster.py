@@ -26,7 +26,7 @@ from control.insight.state.families import (
     value,
 )
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 ROLE: Final = "node-role.kubernetes.io/"
 

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from steersman import quantity
-from steersman._document import Document
 from steersman.clock import parse_time
+from steersman.document import Document
 
 Labels = Mapping[str, str]
 Sample = tuple[Labels, float]

@@ -23,7 +23,7 @@ from control.insight.state.families import (
     state,
     time,
 )
-from steersman._document import Document
+from steersman.document import Document
 
 PHASES: Final = ("Pending", "Succeeded", "Failed", "Unknown", "Running")
 REASONS: Final = ("Evicted", "NodeAffinity", "NodeLost", "Shutdown", "UnexpectedAdmissionError")

@@ -25,7 +25,7 @@ from control.insight.state.families import (
     value,
 )
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 
 def _bound(field: str) -> Series:

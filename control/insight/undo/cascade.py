@@ -15,7 +15,7 @@ from control.insight.changes import Change, consequences
 from control.insight.undo.timeline import Timeline, Version, owners_of, timeline_of, versions_of
 from control.insight.why.story import is_person
 from control.insight.why.view import View
-from steersman._document import Document
+from steersman.document import Document
 
 MAX_REPLICAS: Final = 10_000  # the most pods that are looked up for one StatefulSet; `replicas` can be far larger
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.undoing import Step
 
 

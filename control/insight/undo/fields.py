@@ -10,7 +10,7 @@ import msgspec
 
 from control.insight.undo.timeline import Version
 from control.registry import Resource
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.changes import ABSENT, LAST_APPLIED, NAMES, changes
 
 USER_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")

@@ -16,7 +16,7 @@ from control.insight.undo.timeline import CLAIMS, VOLUMES, Timeline, owners_of, 
 from control.insight.undo.volumes import fate_of_data
 from control.insight.why.story import is_person, writer
 from control.insight.why.view import View
-from steersman._document import Document
+from steersman.document import Document
 
 _WITH_DATA: Final = (
     VOLUMES,

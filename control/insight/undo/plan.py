@@ -34,7 +34,7 @@ from control.insight.why.story import is_person
 from control.insight.why.view import View
 from control.registry import copy
 from control.registry.strategy import FOREGROUND, ORPHAN
-from steersman._document import Document
+from steersman.document import Document
 from steersman.undoing import Step
 from steersman_common.savedobjects import first_version
 from steersman_common.shell import shell_command

@@ -17,7 +17,7 @@ from control.insight.why.view import View
 from control.registry import Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.history import PastWrite
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types.core import ObjectReference
 from steersman_common.savedobjects import controller_of, is_ephemeral_claim
 

@@ -16,8 +16,8 @@ from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import Timeline, is_terminating, timeline_of
 from control.insight.why.view import View
 from steersman import quantity
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step

@@ -54,9 +54,9 @@ from control.insight.why.offers import answer_of
 from control.insight.why.view import View
 from control.registry import Resource
 from steersman import types
-from steersman._document import Document
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.types import KubeObject
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ObjectReference

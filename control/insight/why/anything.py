@@ -22,8 +22,8 @@ from control.insight.why.explanation import (
 )
 from control.insight.why.view import View
 from control.registry import Resource
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.meta import PartialObject
 from steersman_common.references import config_map_names, secret_names

@@ -15,9 +15,9 @@ from control.insight.why.story import DELETION_MARK, deletion_request, is_person
 from control.insight.why.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
-from steersman._document import Document
 from steersman.answers import Finding
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman_common.references import claim_names
 from steersman_common.savedobjects import controller_of

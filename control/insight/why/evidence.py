@@ -32,8 +32,8 @@ from control.insight.why.graph import Key
 from control.insight.why.suspects import Suspects
 from control.insight.why.timeline import Edit
 from control.insight.why.view import View, per_view
-from steersman._document import Document
 from steersman.answers import Finding, LogReference
+from steersman.document import Document
 from steersman.types import Pod, Service
 from steersman_common.changes import Change, changes
 from steersman_common.references import claim_names

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import KubeObject, Pod
 from steersman.types.core import Container
 from steersman_common.shell import shell_command

@@ -12,8 +12,8 @@ from control.insight.why import requests, services
 from control.insight.why.explanation import Explanation, conditions_of, note, waiting, wrong
 from control.insight.why.fixes import Fix
 from control.insight.why.view import View
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman_common.inspections import Url
 
 GATEWAY: Final = f"{GROUP}/v1/Gateway"

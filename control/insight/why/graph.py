@@ -14,7 +14,7 @@ from control.insight.why.story import is_person
 from control.insight.why.view import View, per_view
 from control.registry import Resource
 from control.store.interface import Cause
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types.core import ObjectReference
 from steersman_common.changes import walk
 from steersman_common.savedobjects import controller_of, core_kind, owner_uids

@@ -17,8 +17,8 @@ from control.insight.why.fixes import Fix, Remedy, fix_spec
 from control.insight.why.listeners import target_port
 from control.insight.why.view import View
 from steersman import quantity
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman.types import Node, Pod, Service
 from steersman.types.core import Container
 from steersman_common.inspections import ContainerLoad, NodeLoad, PodLoad, Stall

@@ -15,8 +15,8 @@ from control.insight.why.explanation import Explanation, Grade, label, listed, n
 from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import View
 from control.registry.kinds.networking import ingress_backends
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman_common import nodebalancer

@@ -17,8 +17,8 @@ from control.insight.why.fixes import Advice, Fix, Remedy
 from control.insight.why.pods import workload_of
 from control.insight.why.view import View
 from control.registry import Resource, strategic
-from steersman._document import Document
 from steersman.answers import Answer, Patch
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ObjectReference
 from steersman_common import savedobjects, valuetraps

@@ -22,9 +22,9 @@ from control.insight.why.inspector import Questions
 from control.insight.why.offers import SEVERITIES, answer_of
 from control.insight.why.view import View
 from control.registry import Resource
-from steersman._document import Document
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman.types import Namespace
 from steersman.types.core import ObjectReference
 

@@ -10,7 +10,7 @@ from control.insight.why import spelling
 from control.insight.why.explanation import Explanation, Field, listed, wrong
 from control.insight.why.fixes import Advice, Reason
 from control.insight.why.view import View, per_view
-from steersman._document import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.shell import shell_join
 

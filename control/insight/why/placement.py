@@ -30,8 +30,8 @@ from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
 from control.views.kinds import Pod
 from steersman import quantity, types
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman.types import Namespace, Node
 from steersman.types.storage import (
     CSIDriver,

@@ -14,9 +14,9 @@ from control.insight.why.explanation import conditions_of
 from control.insight.why.graph import Key
 from control.insight.why.view import View, per_view
 from control.store.history import PastWrite
-from steersman._document import Document
 from steersman.answers import Finding
 from steersman.clock import rfc3339
+from steersman.document import Document
 from steersman_common.changes import Change
 
 MAX_WRITES: Final = 100  # the most versions of one object that are decoded,

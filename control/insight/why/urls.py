@@ -18,8 +18,8 @@ from control.insight.why.explanation import Explanation, Grade, by_severity, lab
 from control.insight.why.fixes import Fix
 from control.insight.why.requests import UNREACHABLE, Request
 from control.insight.why.view import View
-from steersman._document import Document
 from steersman.answers import Finding
+from steersman.document import Document
 from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman.types.proxy import Route

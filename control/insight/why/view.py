@@ -20,10 +20,10 @@ from control.insight.why.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
-from steersman._document import Document
 from steersman._wallclock import is_future
 from steersman.answers import LogReference
 from steersman.clock import parse_time
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject

@@ -15,7 +15,7 @@ from control.registry.custom import jsonpath
 from control.registry.fielderrors import ErrorList, at
 from control.registry.resources import Column
 from control.registry.tables import age, created
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.jsonpath import Budget
 
 Columns = Sequence[Mapping[str, Any]]

@@ -25,7 +25,7 @@ from control.registry.custom.values import validate
 from control.registry.documents import condition
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.resources import Column, Resource
-from steersman._document import Document
+from steersman.document import Document
 
 CLEANUP: Final = "customresourcecleanup.apiextensions.k8s.io"
 PATTERN_LIMIT: Final = 2_000_000  # RE2 instructions of all patterns: about a second to compile

@@ -25,7 +25,7 @@ from control.registry.custom.values import validate
 from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, ErrorList
 from control.registry.resources import Resource, ScalePaths
 from control.registry.schemas import META, Check, Field, Schema, published
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request
 
 NORMALIZED_CACHE_SIZE: Final = 20_000  # stored values known to be normalized; sized for frequently listed objects

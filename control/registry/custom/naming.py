@@ -12,7 +12,7 @@ from typing import Any
 from control.registry.codec import copy
 from control.registry.custom.definitions import set_condition
 from control.registry.documents import condition
-from steersman._document import Document
+from steersman.document import Document
 
 
 def accepted(crd: Mapping[str, Any], others: Iterable[Mapping[str, Any]], timestamp: str) -> Document:

@@ -15,7 +15,7 @@ from control.registry.policies.compiled import PATCHES, compile_policy
 from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import UNSET, created
-from steersman._document import Document
+from steersman.document import Document
 
 ACTIONS: Final = ("Audit", "Deny", "Warn")
 REASONS: Final = ("Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized")

@@ -14,7 +14,7 @@ from control.registry.policies.compiled import condition_problem
 from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 OPERATIONS: Final = ("*", "CREATE", "UPDATE", "DELETE", "CONNECT")
 SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")

@@ -15,7 +15,7 @@ from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 GROUP_PRIORITY_MAX: Final = 20_000
 VERSION_PRIORITY_MAX: Final = 1_000

@@ -15,7 +15,7 @@ from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
-from steersman._document import Document
+from steersman.document import Document
 
 DEFAULT_MAX_SURGE = DEFAULT_MAX_UNAVAILABLE = "25%"
 DEFAULT_HISTORY_LIMIT = 10  # old revisions to keep

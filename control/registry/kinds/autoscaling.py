@@ -19,7 +19,7 @@ from control.registry.resources import Column, Resource
 from control.registry.tables import created, list_text
 from control.registry.versions import version_of
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 CPU_TARGET: Final = 80  # the default CPU utilization target, in per cent of the request
 STABILIZATION_MAX: Final = 3600  # seconds

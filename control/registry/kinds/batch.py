@@ -25,8 +25,8 @@ from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, age, created
-from steersman._document import Document
 from steersman.clock import parse_time
+from steersman.document import Document
 from steersman.errors import bad_request
 from steersman_common.durations import human_duration
 from steersman_common.savedobjects import FINISHED_STATUS

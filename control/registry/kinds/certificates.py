@@ -19,7 +19,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, SubresourceUpdate, default_spec
 from control.registry.tables import NONE, UNKNOWN, created
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.durations import human_duration
 
 GROUP: Final = "certificates.k8s.io"

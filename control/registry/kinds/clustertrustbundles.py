@@ -12,7 +12,7 @@ from control.registry.kinds.certificates import GROUP, validate_signer
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 BUNDLE_LIMIT: Final = 1 << 20  # bytes
 # A block cannot contain another block's marker, so the text is scanned once, however many blocks are unterminated.

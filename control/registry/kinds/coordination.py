@@ -6,7 +6,7 @@ from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 
 def _validate(document: Document, errors: ErrorList) -> None:

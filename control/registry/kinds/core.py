@@ -20,7 +20,7 @@ from control.registry.kinds.pods.placement import TAINT_EFFECTS
 from control.registry.kinds.pods.warnings import of_pod
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common import conditionfields
 
 NAME = Column("Name", format="name", description="Name of the object")

@@ -16,7 +16,7 @@ from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import validate_selector
 from control.registry.tables import UNSET, created
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 # --- CSIDriver ------------------------------------------------------------------------------------------------------
 

@@ -18,7 +18,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 GROUP: Final = "resource.k8s.io"
 REQUESTS_MAX: Final = 32  # per claim

@@ -12,7 +12,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import UNSET, created, list_text
-from steersman._document import Document
+from steersman.document import Document
 
 ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000

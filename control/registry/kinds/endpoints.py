@@ -14,7 +14,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, created, list_text
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.ipfamilies import host_port
 
 

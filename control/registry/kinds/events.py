@@ -17,7 +17,7 @@ from control.registry.kinds.core import NAME
 from control.registry.resources import Column, Resource
 from control.registry.tables import age
 from control.registry.versions import version_of
-from steersman._document import Document
+from steersman.document import Document
 
 REASON_MAX: Final = 128  # characters of reason, action and reportingInstance
 NOTE_MAX: Final = 1024  # bytes of an event's message

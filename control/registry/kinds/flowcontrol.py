@@ -15,7 +15,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, created
-from steersman._document import Document
+from steersman.document import Document
 
 GROUP: Final = "flowcontrol.apiserver.k8s.io"
 PRECEDENCE_MAX: Final = 10_000

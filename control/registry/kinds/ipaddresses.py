@@ -12,7 +12,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.ipfamilies import Network, parse_network
 
 PARENT_FIELDS: Final = ("resource", "name")

@@ -14,7 +14,7 @@ from typing import Any, Final
 from control.registry.custom.kinds import CustomKind
 from control.registry.custom.schema import StructuralSchema
 from control.registry.resources import Column
-from steersman._document import Document
+from steersman.document import Document
 
 GROUP: Final = "metrics.k8s.io"
 VERSION: Final = "v1beta1"

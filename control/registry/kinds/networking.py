@@ -19,7 +19,7 @@ from control.registry.kinds.pods.handlers import validate_port_or_name
 from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created, list_text
-from steersman._document import Document
+from steersman.document import Document
 
 CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")

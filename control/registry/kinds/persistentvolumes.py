@@ -21,7 +21,7 @@ from control.registry.kinds.storage import protect
 from control.registry.resources import Column, Resource
 from control.registry.tables import UNSET, created
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"

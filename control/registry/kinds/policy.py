@@ -12,7 +12,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 NOT_SET = "N/A"
 COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")

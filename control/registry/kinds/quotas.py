@@ -17,7 +17,7 @@ from control.registry.kinds.pods.resources import STANDARD as STANDARD_RESOURCES
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.tables import created
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 COUNTED: Final = (
     "pods",

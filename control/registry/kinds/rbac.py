@@ -18,7 +18,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 GROUP: Final = "rbac.authorization.k8s.io"
 USER, USERS_GROUP, SERVICE_ACCOUNT = "User", "Group", "ServiceAccount"

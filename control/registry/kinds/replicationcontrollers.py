@@ -17,7 +17,7 @@ from control.registry.kinds.pods.warnings import of_template
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column, Resource
 from control.registry.tables import selector_text
-from steersman._document import Document
+from steersman.document import Document
 
 
 def _default_controller(document: Document) -> None:

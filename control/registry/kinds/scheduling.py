@@ -14,7 +14,7 @@ from control.registry.kinds.pods.validation import PREEMPTION_POLICIES
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 USER_PRIORITY_MAX: Final = 1_000_000_000  # higher values are reserved for the system classes
 SYSTEM_PREFIX: Final = "system-"

@@ -19,7 +19,7 @@ from control.registry.kinds.pods.handlers import validate_port_or_name
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column
 from control.registry.tables import NONE, created, selector_text
-from steersman._document import Document
+from steersman.document import Document
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 EXTERNAL_TYPES = ("LoadBalancer", "NodePort")

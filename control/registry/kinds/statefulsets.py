@@ -28,7 +28,7 @@ from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import NONE, created, selector_text
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 # --- StatefulSet ----------------------------------------------------------------------------------------------------
 

@@ -13,7 +13,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 
 PARAMETERS_MAX: Final = 512  # per class
 PARAMETERS_LIMIT: Final = 256 << 10  # bytes of all keys and values together

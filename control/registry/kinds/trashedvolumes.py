@@ -17,7 +17,7 @@ from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, immutable
 from control.registry.tables import created
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.trash import GROUP, TrashedVolume
 
 _SPEC: Final = {

@@ -25,7 +25,7 @@ from control.registry.managedfields import fieldset, walks
 from control.registry.managedfields.entries import APPLY, BEFORE_FIRST_APPLY, UPDATE, Entry, FieldManager, identity
 from control.registry.managedfields.fieldset import Fields
 from control.registry.managedfields.schemas import KeyMissingError, Shape
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, Cause
 from steersman_common.changes import LAST_APPLIED
 

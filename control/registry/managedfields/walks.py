@@ -33,7 +33,7 @@ from control.registry.managedfields.schemas import (
     Shape,
     members,
 )
-from steersman._document import Document
+from steersman.document import Document
 
 
 def owned(shape: Shape, document: Document) -> Fields:

@@ -17,7 +17,7 @@ from msgspec import Struct
 from node.runtime.interface import absolute
 from node.runtime.oci import devices
 from steersman import goyaml
-from steersman._document import Document
+from steersman.document import Document
 
 SPEC_DIRECTORIES: Final = (Path("/etc/cdi"), Path("/var/run/cdi"))  # a later directory overrides an earlier one
 

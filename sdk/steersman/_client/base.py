@@ -19,7 +19,7 @@ from steersman._objects import (
     encode_json,
 )
 from steersman.clock import Entropy, SystemEntropy
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.transport import Transport
 from steersman.v1 import objects_pb2 as pb
 

@@ -14,8 +14,8 @@ from steersman._objects import (
     Typed,
     encode_json,
 )
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 

@@ -11,8 +11,8 @@ from steersman._objects import (
     Typed,
 )
 from steersman._streamframes import POD_STARTING
+from steersman.document import Document
 from steersman.errors import ApiError, Cause
-from steersman.manifests import Document
 from steersman.types import Pod, Service
 from steersman.types.meta import LabelSelector
 from steersman.v1.objects_pb2 import KindInfo

@@ -21,7 +21,7 @@ from steersman._client.base import ClientBase, K, Kind, Labels, type_of
 from steersman._client.iteration import Batched
 from steersman._client.results import ObjectList, WatchEvent
 from steersman._client.watches import resumed_watch, with_simulated_timeout
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.models._base import Resource
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb

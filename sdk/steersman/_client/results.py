@@ -10,8 +10,8 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.v1 import objects_pb2 as pb
 
 T = TypeVar("T")

@@ -17,8 +17,8 @@ from steersman._client.base import K, Kind, call_back
 from steersman._client.reads import Reads
 from steersman._client.rollouts import WORKLOADS, has_rollouts, rollout_state
 from steersman._timeouts import time_limit
+from steersman.document import Document
 from steersman.errors import ApiError, RolloutError
-from steersman.manifests import Document
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 

@@ -32,8 +32,9 @@ from steersman._objects import (
     may_drop_items,
     with_origin,
 )
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document, manifests
+from steersman.manifests import manifests
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 

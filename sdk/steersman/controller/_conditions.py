@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from steersman.clock import rfc3339
 from steersman.controller._watches import Stored
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.models import Resource
 from steersman.models._fields import is_model, split
 

@@ -19,7 +19,7 @@ from steersman.controller._conditions import READY, Conditions
 from steersman.controller._settings import Kind, Settings
 from steersman.controller._watches import Stored, Watches, type_name
 from steersman.controller._writes import is_owned, owned_document
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.models import Resource
 from steersman.types.core import ObjectReference
 

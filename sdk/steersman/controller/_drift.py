@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from steersman._mergepatch import merge_patch
-from steersman.manifests import Document
+from steersman.document import Document
 
 Path = tuple[str | int, ...]
 

@@ -13,8 +13,8 @@ from typing import Final
 
 from steersman.client import AsyncClient
 from steersman.clock import Clock, SystemClock, rfc3339_micro
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 
 log = logging.getLogger("steersman.controller")
 

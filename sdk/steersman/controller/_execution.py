@@ -20,8 +20,8 @@ from steersman.controller._election import Election
 from steersman.controller._settings import Kind
 from steersman.controller._watches import Key, Stored
 from steersman.controller._writes import HASH_ANNOTATION, StaleError
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 
 log = logging.getLogger("steersman.controller")
 

@@ -9,7 +9,7 @@ from steersman.controller._definition import Controller
 from steersman.controller._election import empty_lease
 from steersman.controller._settings import Kind, Settings
 from steersman.controller._watches import type_name
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.sync import Client
 
 RBAC: Final = "rbac.authorization.k8s.io"

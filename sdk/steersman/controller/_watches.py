@@ -16,7 +16,7 @@ import msgspec
 from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.controller._settings import Kind, Settings
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import PartialObject
 
 Key = tuple[str, str]  # namespace and name

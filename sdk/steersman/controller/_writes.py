@@ -15,7 +15,7 @@ import msgspec
 from steersman._reconciliation.intents import Apply, Create, Delete, Patch
 from steersman.controller._drift import contains, fields_of, overlaps
 from steersman.controller._watches import Stored
-from steersman.manifests import Document
+from steersman.document import Document
 
 CONTROLLER_LABEL: Final = "steersman.io/controller"  # tells apart two controllers of the same kind
 # A hash of the desired object, which changes when a field is no longer set.

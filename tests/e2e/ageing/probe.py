@@ -21,8 +21,9 @@ from lab.topology import GRPC_PORT, REST_PORT, Topology
 from steersman import ApiError, Client
 from steersman import config as configuration
 from steersman.clock import SystemClock
+from steersman.document import Document
 from steersman_cli import main as steer
-from tests.e2e.raised import Document, deployment, eventually, pod, service
+from tests.e2e.raised import deployment, eventually, pod, service
 
 BALANCER, SITE = "172.29.0.200", "web.example"
 TIMEOUT_S = 5.0

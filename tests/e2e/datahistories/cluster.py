@@ -13,11 +13,12 @@ from typing import NamedTuple
 
 from lab import cluster as labs
 from steersman import ApiError, streams
+from steersman.document import Document
 from steersman_cli.volumes.listing import Volume, list_volumes
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
 from steersman_common.volumedata import SWAPPING
-from tests.e2e.raised import Document, Lab, eventually, pod
+from tests.e2e.raised import Lab, eventually, pod
 
 # A claim's contents are the label of the last write, or one of these.
 GONE = "(no claim)"

@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from steersman import quantity
+from steersman.document import Document
 from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.compose.convert import PROJECT
@@ -36,7 +37,7 @@ from tests.e2e.datahistories.cluster import (
     mounted_claim,
 )
 from tests.e2e.datahistories.model import Model, Report
-from tests.e2e.raised import BUSYBOX, Document
+from tests.e2e.raised import BUSYBOX
 from tests.interruptions import Result
 from tests.support.restic import create_repository
 

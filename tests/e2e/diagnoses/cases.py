@@ -13,7 +13,7 @@ from typing import Any, Final, Literal
 
 import yaml
 
-from tests.e2e.diagnoses.shorthand import Document
+from steersman.document import Document
 
 HERE: Final = Path(__file__).parent
 GUESTBOOK: Final = HERE.parents[2] / "examples" / "guestbook"

@@ -22,10 +22,10 @@ from lab import cluster, faults, images, registry_images
 from steersman import ApiError, AsyncClient
 from steersman.answers import Answer, Patch
 from steersman.clock import SystemClock, rfc3339
+from steersman.document import Document
 from steersman_cli.commands.insight.fix import apply_fix
 from tests.e2e.diagnoses.cases import HERE, POOL, WORKLOADS, Application, Case, healthy_node
 from tests.e2e.diagnoses.observer import Observer
-from tests.e2e.diagnoses.shorthand import Document
 from tests.e2e.raised import Lab, eventually
 
 IMAGE: Final = "registry.lab/samples/programs:stable"

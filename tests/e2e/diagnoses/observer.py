@@ -8,8 +8,9 @@ from typing import Final, NamedTuple
 from steersman import Client
 from steersman.answers import Answer
 from steersman.clock import parse_time
+from steersman.document import Document
 from tests.e2e.diagnoses.cases import POOL, WORKLOADS, Application
-from tests.e2e.diagnoses.shorthand import Document, manifest
+from tests.e2e.diagnoses.shorthand import manifest
 from tests.e2e.raised import eventually
 
 ANSWER_TIMEOUT_S: Final = 60

@@ -11,9 +11,9 @@ A workload is written as its only container, which sleeps unless it is told othe
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
-Document = dict[str, Any]
+from steersman.document import Document
 
 IMAGE: Final = "busybox:1.36"
 KINDS: Final = {

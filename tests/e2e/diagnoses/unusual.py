@@ -6,10 +6,11 @@ from typing import Final
 
 import yaml
 
+from steersman.document import Document
 from steersman.types import Pod
 from tests.e2e.diagnoses.cases import HERE
 from tests.e2e.diagnoses.observer import ANSWER_TIMEOUT_S
-from tests.e2e.diagnoses.shorthand import Document, manifest
+from tests.e2e.diagnoses.shorthand import manifest
 from tests.e2e.raised import Lab
 
 ALARMS: Final = ("warning", "critical")

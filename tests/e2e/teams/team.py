@@ -11,8 +11,9 @@ from urllib.request import Request, urlopen
 
 from steersman import config
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman_cli import https
-from tests.e2e.raised import Document, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 from tests.support.patience import PATIENCE_S
 
 

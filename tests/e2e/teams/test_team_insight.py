@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.raised import Document, Lab, deployment
+from steersman.document import Document
+from tests.e2e.raised import Lab, deployment
 from tests.e2e.teams.team import Team
 
 

@@ -7,10 +7,11 @@ import json
 import grpc
 import pytest
 
+from steersman.document import Document
 from steersman.v1.streams_pb2 import InspectStart, StreamFrame
 from steersman.v1.streams_pb2_grpc import StreamsStub
 from steersman_common import mesh
-from tests.e2e.raised import Document, Lab, deployment, eventually, pod, service
+from tests.e2e.raised import Lab, deployment, eventually, pod, service
 from tests.e2e.teams.team import Team
 
 

@@ -7,18 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
 
 import pytest
 
+from steersman.document import Document
 from steersman.types import Job
 from steersman_cli.backup.writer import ObjectWriter
 from tests.integration.api.conftest import ControlPlane, control  # noqa: F401 - a fixture
 from tests.integration.backup.cluster import APPLICATION, DATABASE, DEFINITION, SETTINGS, BackupCluster
 from tests.interruptions import Scenario, interrupt_each_step
 from tests.support.patience import wait_until
-
-Document = dict[str, Any]
 
 CHART = """
 apiVersion: v1

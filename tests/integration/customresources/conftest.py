@@ -6,18 +6,17 @@ import base64
 import ssl
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 from aiohttp import web
 
 from control.ca.certificates import CertificateAuthority
 from steersman.clock import SystemClock
+from steersman.document import Document
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.ports import free_ports
 
 CLOCK = SystemClock()
-Document = dict[str, Any]
 Handler = Callable[[Document], Document]
 
 

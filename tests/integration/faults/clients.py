@@ -11,11 +11,11 @@ import dataclasses
 import math
 import random
 from collections.abc import Callable
-from typing import Any
 
 import msgspec
 
 from steersman.client import AsyncClient, type_of
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from tests.sim.linearizability import Call, History, Kind, Outcome, State
@@ -24,7 +24,6 @@ CALL_S = 3.0  # longer than an election, shorter than many faults
 KEYS = 8
 EPOCH_S = 15.0  # then other keys take their turn: the checker's work grows with the square of a key's history
 EXPECTED = ("ServiceUnavailable", "Timeout", "TooManyRequests", "NotFound", "AlreadyExists", "Conflict")
-Document = dict[str, Any]
 Clock = Callable[[], float]
 
 

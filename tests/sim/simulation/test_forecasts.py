@@ -24,6 +24,7 @@ from control.simulation.loop import SimulatedLoop
 from control.simulation.session import Simulation
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock
+from steersman.document import Document
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
@@ -40,7 +41,6 @@ SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b")  # that a generated 
 QUOTA = re.compile(r"exceeded quota: \w+")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 
-Document = dict[str, Any]
 Kill = Callable[[str], Awaitable[None]]
 Act = Callable[[AsyncClient, Kill], Awaitable[Any]]
 

@@ -16,6 +16,7 @@ import msgspec
 from control.store.interface import CompactedError, Put, StoreError, TooSlowError, Txn
 from steersman.client import AsyncClient, type_of
 from steersman.clock import SeededEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
 NAMESPACE = "default"
 CALL_S = 2.0  # how long a caller waits: longer than an election, shorter than many faults
 OUTCOMES: dict[str, Outcome] = {"AlreadyExists": "exists", "NotFound": "missing", "Conflict": "conflict"}
-Document = dict[str, Any]
 
 
 class LoopClock:

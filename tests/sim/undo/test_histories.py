@@ -17,7 +17,8 @@ import pytest
 
 from control.registry import REGISTRY
 from steersman import ApiError
-from tests.sim.undo.world import Document, UndoCluster, definition, manifest, simulate, simulated, workload
+from steersman.document import Document
+from tests.sim.undo.world import UndoCluster, definition, manifest, simulate, simulated, workload
 from tests.support.kinds import EXAMPLES, example_of
 
 USERS = ("alice", "bob", "carol")

@@ -23,11 +23,11 @@ from control.simulation.loop import SimulatedLoop
 from control.simulation.session import Simulation
 from steersman import AsyncClient
 from steersman.clock import ManualClock
+from steersman.document import Document
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.changes import LAST_APPLIED
 
-Document = dict[str, Any]
 R = TypeVar("R")
 
 SETTINGS = Settings(root_ca="certificate")

@@ -12,9 +12,9 @@ import click
 
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.framework.groups import LazyGroup

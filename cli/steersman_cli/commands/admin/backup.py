@@ -15,10 +15,10 @@ from typing import Any, Final
 import click
 import msgspec
 
-from steersman._document import Document
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.backup import catalog, pruning
 from steersman_cli.backup import restore as restoring

@@ -12,7 +12,7 @@ import click
 
 from steersman import ApiError, AsyncClient
 from steersman import config as configuration
-from steersman._document import Document
+from steersman.document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.framework.confirmation import confirm, yes_option

@@ -7,8 +7,8 @@ from typing import Final
 
 import click
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman_cli.framework.confirmation import confirm, yes_option

@@ -11,7 +11,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 from steersman_cli.commands.containers.attach import follow, new_container_options

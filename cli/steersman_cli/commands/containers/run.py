@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.commands.containers.attach import follow, new_container_options
 from steersman_cli.commands.containers.logs import show_log

@@ -15,10 +15,10 @@ import click
 import msgspec
 
 from steersman._client.rollouts import WORKLOADS, Workload
-from steersman._document import Document
 from steersman._mergepatch import create_merge_patch
 from steersman.answers import Patch
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.manifests import parsed_text
 from steersman.v1 import objects_pb2 as pb

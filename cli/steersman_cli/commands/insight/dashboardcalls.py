@@ -20,9 +20,9 @@ from typing import Any, Final, Literal
 import click
 import msgspec
 
-from steersman._document import Document
 from steersman.answers import Answer
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman.v1 import objects_pb2 as pb

@@ -11,10 +11,10 @@ from typing import Any
 import click
 import msgspec
 
-from steersman._document import Document
 from steersman.answers import Finding
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option

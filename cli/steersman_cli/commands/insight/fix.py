@@ -9,10 +9,10 @@ from typing import Final
 
 import click
 
-from steersman._document import Document
 from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
 from steersman.clock import Clock, SystemClock
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman_cli.commands.insight.whatif import forecast_rows

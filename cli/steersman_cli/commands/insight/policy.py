@@ -10,8 +10,8 @@ import click
 
 from steersman._policyfile import DEFAULT_MEMORY_MIB, policy_functions
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.simulation import Simulation, simulate
 from steersman.texts import read_text
 from steersman.v1 import objects_pb2 as pb

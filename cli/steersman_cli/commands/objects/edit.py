@@ -17,8 +17,9 @@ import click
 
 from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document, manifests
+from steersman.manifests import manifests
 from steersman.texts import read_text
 from steersman_cli.commands.objects.writes import WriteOptions, send_write, write_options
 from steersman_cli.formats.documents import without_managers

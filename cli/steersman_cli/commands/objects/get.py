@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 import click
 import msgspec
 
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents

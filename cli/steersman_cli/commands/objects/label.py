@@ -10,7 +10,7 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman_cli.framework.session import Session, Target

@@ -10,7 +10,7 @@ import json
 import click
 
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.edit import CANCELLED, run_editor
 from steersman_cli.commands.objects.writes import WriteOptions, last_applied_json, run_all, send_write, write_options
 from steersman_cli.formats.documents import print_documents

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 import click
 
 from steersman.client import AsyncClient, encode
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.types import Pod
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.delete import Deletion

@@ -21,8 +21,8 @@ from steersman._client.watches import Backoff
 from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman_cli.commands.objects.generators.access import subjects, subjects_options
 from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options

@@ -8,8 +8,8 @@ from typing import Any
 import click
 
 from steersman._client.waits import has_condition
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.commands.objects.selection import select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.framework.output import print_line

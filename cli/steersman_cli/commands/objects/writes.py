@@ -11,8 +11,8 @@ from typing import Any
 import click
 
 from steersman.client import AsyncClient, encode
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors, with_context

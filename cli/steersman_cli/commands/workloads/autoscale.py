@@ -7,8 +7,8 @@ from typing import Final
 import click
 
 from steersman import quantity
-from steersman._document import Document
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
 from steersman_cli.framework.session import Session, Target, targets

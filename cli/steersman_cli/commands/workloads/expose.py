@@ -7,7 +7,7 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.generators.services import target_port
 from steersman_cli.commands.objects.writes import WriteOptions, write_options

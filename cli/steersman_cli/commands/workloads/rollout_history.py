@@ -13,7 +13,7 @@ import click
 from steersman import selectors
 from steersman._client.rollouts import Workload
 from steersman.client import AsyncClient
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import REVISION
 from steersman_cli.framework.session import program

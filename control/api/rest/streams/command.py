@@ -24,7 +24,7 @@ from control.api.rest.streams.channels import (
 from control.api.rest.streams.connections import ChannelWriter, UpgradedConnection, accept_websocket, requests_upgrade
 from control.api.rest.streams.session import SpdySession, SpdyStream
 from control.transport.duplex import BROKEN, Duplex, refusal
-from steersman._document import Document
+from steersman.document import Document
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1.streams_pb2 import AttachStart, ExecStart, StreamFrame
 from steersman_common.cancellation import cancel_all

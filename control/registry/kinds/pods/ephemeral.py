@@ -13,7 +13,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods import containers
 from control.registry.kinds.pods.handlers import PROBES
 from control.registry.resources import SubresourceUpdate
-from steersman._document import Document
+from steersman.document import Document
 
 FORBIDDEN = (
     "ports",

@@ -15,7 +15,7 @@ from control.registry.kinds.pods.containers import PodContext
 from control.registry.kinds.pods.lifecycle import FINISHED, carry
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
-from steersman._document import Document
+from steersman.document import Document
 from steersman_common.podresources import from_spec, qos_class
 
 RESIZABLE = ("cpu", "memory")

@@ -14,7 +14,7 @@ from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
-from steersman._document import Document
+from steersman.document import Document
 
 Part = Mapping[str, Any]
 

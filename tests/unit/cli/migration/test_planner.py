@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock, Mock
 import click
 import pytest
 
-from steersman._document import Document
 from steersman._mergepatch import merge_patch
+from steersman.document import Document
 from steersman_cli.commands.admin import migrate
 from steersman_cli.migration import migrator, planner, rehearsal, stopping, workloads
 from steersman_cli.migration.inventory import Inventory, title

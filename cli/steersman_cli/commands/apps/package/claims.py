@@ -10,8 +10,8 @@ from steersman import quantity
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import parse_time
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release

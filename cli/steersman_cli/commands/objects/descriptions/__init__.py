@@ -11,8 +11,8 @@ from typing import Any, Final
 from steersman import selectors
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman_cli.commands.objects.descriptions.autoscalers import describe_autoscaler
 from steersman_cli.commands.objects.descriptions.claims import describe_claim
 from steersman_cli.commands.objects.descriptions.nodes import describe_node

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.descriptions.page import Page, condition_lines, header, label_lines, long_time
 from steersman_cli.framework.output import aligned
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.descriptions.page import Page, condition_lines, header, label_lines
 from steersman_cli.formats.fullness import usage_text
 

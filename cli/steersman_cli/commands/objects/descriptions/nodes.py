@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 
 from steersman import quantity
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.page import Page, age_of, condition_lines, label_lines, long_time
 from steersman_cli.framework.output import aligned

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from steersman.clock import parse_time
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.framework.output import aligned
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.durations import human_duration

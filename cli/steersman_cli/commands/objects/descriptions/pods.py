@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.descriptions.page import (
     Page,
     age_of,

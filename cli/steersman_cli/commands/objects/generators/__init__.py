@@ -13,8 +13,8 @@ from typing import Any
 import click
 
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.session import Session
 

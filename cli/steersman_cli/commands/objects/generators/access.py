@@ -7,8 +7,8 @@ from typing import Final
 import click
 
 from steersman.client import AsyncClient, encode
+from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.manifests import Document
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.generators import AsyncBuilder, generator, meta
 from steersman_cli.commands.objects.writes import send_write

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from steersman import quantity
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.generators import generator, meta
 from steersman_cli.framework.options import list_option, parse_pairs
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.generators import generator, meta
 from steersman_cli.framework.options import list_option
 

@@ -8,7 +8,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
-from steersman.manifests import Document
+from steersman.document import Document
 from steersman_cli.commands.objects.generators import AsyncBuilder, generator, meta
 from steersman_cli.framework.options import list_option
 from steersman_cli.framework.session import Session, single_target

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from steersman.clock import rfc3339
+from steersman.document import Document
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed
 from tests.unit.control.insight.why.world import START, Scene, node, pod, texts
 
-Document = dict[str, Any]
 FROM_KEY = {"env": [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "a"}}}]}
 FROM_ALL = {"envFrom": [{"configMapRef": {"name": "settings"}}]}
 MOUNTED = {"volumeMounts": [{"name": "v", "mountPath": "/config"}]}

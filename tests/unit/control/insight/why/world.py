@@ -20,10 +20,10 @@ from control.store.interface import Cause, Delete, Put, Txn
 from control.store.mvcc import Mvcc
 from steersman.answers import Answer
 from steersman.clock import nanoseconds, rfc3339
+from steersman.document import Document
 from tests.support import objects
 from tests.unit.control.insight.why.agents import Agents
 
-Document = dict[str, Any]
 START = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 ALICE = "user:alice"
 

@@ -7,4 +7,5 @@ Document = dict[str, Any]
 
 
 def annotations_of(document: Mapping[str, Any] | None) -> dict[str, str]:
+    """Return an object's annotations, which are empty if it has none or is None."""
     return (document or {}).get("metadata", {}).get("annotations") or {}
