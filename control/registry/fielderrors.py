@@ -6,7 +6,8 @@ The messages are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), be
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sized
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+from contextlib import contextmanager
 from typing import Any
 
 import msgspec
@@ -48,14 +49,32 @@ class TooManyErrors(Exception):  # noqa: N818
 
 
 class ErrorList:
-    """Collects field errors as `Cause`s. With `stops`, adding more than CAUSE_LIMIT raises TooManyErrors."""
+    """Collects field errors as `Cause`s. With `stops`, adding more than CAUSE_LIMIT raises TooManyErrors.
+
+    Attributes:
+        causes: all errors.
+        newly_refused: those of `causes` that a released version accepted: see `stricter`.
+    """
 
     def __init__(self, *, stops: bool = False) -> None:
         self.causes: list[Cause] = []
+        self.newly_refused: list[Cause] = []
         self._stops = stops
 
     def __bool__(self) -> bool:
         return bool(self.causes)
+
+    @contextmanager
+    def stricter(self) -> Iterator[None]:
+        """Mark the errors of this block as coming from rules that a released version did not have.
+
+        A cluster can hold objects that break such a rule.
+        """
+        first = len(self.causes)
+        try:
+            yield
+        finally:
+            self.newly_refused += self.causes[first:]
 
     def _add(self, reason: str, title: str, path: str, detail: str) -> None:
         message = f"{title}: {detail[:DETAIL_LIMIT]}" if detail else title
