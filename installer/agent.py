@@ -14,8 +14,8 @@ from installer.host import Host, Layout
 from installer.units import AGENT, PODS
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile
-from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
+from node.settings.listening import DEFAULTS, METRICS_FLAG
 from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339

@@ -99,8 +99,8 @@ def _check_member_file(flag: str, path: Path) -> None:
 
 def check_agent_flags(flags: Flags) -> None:
     """Validate the flags as `steer-node run` would. Raises InstallError."""
-    from node import main, pulloptions, registration  # noqa: PLC0415 - as above
-    from node.pressure import options as pressure_options  # noqa: PLC0415
+    from node import main  # noqa: PLC0415 - as above
+    from node.flags import pressure, pulls, registration  # noqa: PLC0415
 
     options = _parse(main.run, flags, "steer-node run")
     if not re.fullmatch(r"[a-z0-9]([-a-z0-9.]{0,50}[a-z0-9])?", options["name"]):
@@ -108,7 +108,7 @@ def check_agent_flags(flags: Flags) -> None:
     if options["token"]:
         raise InstallError("--token would show the token to every user of this host: remove it")
     try:
-        for read in (registration.pop_settings, pressure_options.pop_settings, pulloptions.check):
+        for read in (registration.pop_settings, pressure.pop_settings, pulls.check):
             read(options)
         main.parse_interval(options["metrics_interval"])
     except click.ClickException as problem:

@@ -23,28 +23,28 @@ from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from net.network import PodNetwork
 from net.services.modes import MODES, usable
 from net.view import HostNetwork
-from node import pulloptions, registration
-from node.agent import Agent
+from node.agent.agent import Agent
 from node.checks.monitor import HostMonitor
-from node.config import AgentConfig
 from node.controlplane import credentials
 from node.controlplane.credentials import IdentityFile, JoinError
 from node.controlplane.enrolment import Enrolment
+from node.flags import pressure as pressure_flags
+from node.flags import pulls as pull_flags
+from node.flags import registration as registration_flags
+from node.flags.listening import listener_options
 from node.host import sysctls
 from node.host.isolation import keep_running
-from node.listeners import Listeners
-from node.listenoptions import listener_options
-from node.metrics.sampler import INTERVAL_S
+from node.kubeletapi.listeners import Listeners
 from node.network import hostipv6
-from node.nodestatus import MAX_PODS
 from node.pods import podlogs
 from node.pods.checkpoint import NetworkRecord
-from node.pressure import options as pressureoptions
+from node.pods.credentialproviders import CredentialProvider
 from node.runtime.images.clusterimages import member_addresses
 from node.runtime.images.sources import PullSettings
 from node.runtime.oci.handlers import find_program
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
+from node.settings.agent import MAX_PODS, METRICS_INTERVAL_S, AgentConfig
 from node.volumes.csi import manager as csi
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_common import logs, memory
@@ -146,9 +146,9 @@ def main() -> None:
     "--containerd", default="/run/containerd/containerd.sock", show_default=True, help="Path of containerd's socket."
 )
 @listener_options
-@registration.registration_options
-@pulloptions.pull_options
-@pressureoptions.pressure_options
+@registration_flags.registration_options
+@pull_flags.pull_options
+@pressure_flags.pressure_options
 @click.option("--cgroup-parent", default="steersman", show_default=True, help="Parent cgroup of all pods.")
 @click.option(
     "--node-cgroup",
@@ -158,7 +158,7 @@ def main() -> None:
 )
 @click.option(
     "--metrics-interval",
-    default=f"{INTERVAL_S:g}s",
+    default=f"{METRICS_INTERVAL_S:g}s",
     show_default=True,
     help="Interval between measurements of containers' resource usage, such as 15s or 500ms.",
 )
@@ -252,8 +252,8 @@ def run(
     """
     logs.setup(log_level.upper())
     members, token = _addresses(servers), _token(token, token_file)
-    pressure = pressureoptions.pop_settings(options)
-    registered_as = registration.pop_settings(options)
+    pressure = pressure_flags.pop_settings(options)
+    registered_as = registration_flags.pop_settings(options)
     if family_of(address) is IPV6:
         address = canonical(address) or address
         if registered_as.ipv6:
@@ -266,7 +266,7 @@ def run(
     for listen in filter(options.get, ("kubelet_listen", "metrics_listen")):
         options[listen] = location.relocated(options[listen][0]), options[listen][1]
     listeners = Listeners(options)
-    pulls, providers = pulloptions.read(**options)
+    pulls, providers = pull_flags.read(**options)
     interval_s = parse_interval(metrics_interval)
     resolv_conf = resolv_conf and str(Path(resolv_conf).absolute())
     ResolvConf(resolv_conf).read()  # warns if the file cannot be read
@@ -284,7 +284,6 @@ def run(
         interval_s,
         kubelet_dir,
         max_pods,
-        providers,
         pressure,
         registered_as,
         default_runtime=default_runtime,
@@ -320,6 +319,7 @@ def run(
                     containerd,
                     listeners,
                     pulls,
+                    credential_providers=providers,
                     location=location,
                     manage_firewall=manage_firewall,
                 )
@@ -352,6 +352,7 @@ async def _run(
     listeners: Listeners,
     pulls: PullSettings,
     *,
+    credential_providers: tuple[CredentialProvider, ...],
     location: Location,
     manage_firewall: bool,
 ) -> int:
@@ -399,6 +400,7 @@ async def _run(
         enrolment.connect,
         clock,
         entropy,
+        credential_providers=credential_providers,
     )
     parts = agent.parts
     parts.control.on_members = enrolment.save_members

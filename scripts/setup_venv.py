@@ -54,7 +54,7 @@ NO_ROOT_BYTECODE: Final = (
     "import os, sys; sys.dont_write_bytecode |= os.geteuid() == 0 and os.stat(sys.prefix).st_uid != 0\n"
 )
 # Importing these compiles the parts of the libraries that are used, which is a fraction of what is installed.
-PROGRAMS: Final = ("control.main, control.member.member", "node.main, node.agent, net.dns.process, lab.commands")
+PROGRAMS: Final = ("control.main, control.member.member", "node.main, node.agent.agent, net.dns.process, lab.commands")
 
 
 def say(message: str) -> None:

@@ -15,8 +15,8 @@ from installer.host import InstallError
 from installer.settings import check_not_reserved
 from installer.upgradecheck.state import Affected, Cluster, label
 from installer.upgradecheck.workloads import running_pods
-from node.pressure import options
-from node.pressure.settings import MEMORY, PressureSettings
+from node.flags import pressure
+from node.settings.pressure import MEMORY, PressureSettings
 from steersman import quantity
 from steersman_common.annotations import FENCING
 from steersman_common.nodelabels import may_label
@@ -26,9 +26,9 @@ from steersman_common.podresources import total_requests
 @cache
 def _pressure_settings(flags: Flags) -> PressureSettings:
     """The thresholds and reservations that the upgraded agent will have."""
-    command = click.command("steer-node")(options.pressure_options(lambda: None))
+    command = click.command("steer-node")(pressure.pressure_options(lambda: None))
     context = command.make_context("", flags.words, ignore_unknown_options=True, allow_extra_args=True)
-    return options.pop_settings(context.params)
+    return pressure.pop_settings(context.params)
 
 
 def eviction(cluster: Cluster) -> Iterator[Affected]:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from node.checks import processes
 from node.checks.system import read_text
-from node.listenoptions import KUBELET_FLAG
+from node.settings.listening import KUBELET_FLAG
 from steersman_common.checks.findings import Finding, error, ok, skipped, warning
 
 CHECK: Final = "ports"

@@ -15,7 +15,6 @@ from typing import Final
 import msgspec
 
 from net.dns import resolvconf
-from node import listenoptions
 from node.checks import (
     addresses,
     clock,
@@ -34,6 +33,7 @@ from node.checks import (
 from node.checks.system import read_text
 from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile, split_address
 from node.pods.checkpoint import NetworkRecord
+from node.settings import listening
 from steersman import _validity
 from steersman.clock import Clock
 from steersman_common import relocation
@@ -46,7 +46,7 @@ UNIT_DIRECTORY: Final = Path("/etc/systemd/system")
 DATA_DIRECTORY: Final = "/var/lib/steersman"
 JOIN_FLAG: Final = "--bootstrap-listen"
 LISTENERS: Final = {  # flag -> its default
-    NODE: listenoptions.DEFAULTS,
+    NODE: listening.DEFAULTS,
     CONTROL: {"--grpc-listen": "0.0.0.0:7443", "--raft-listen": "", "--rest-listen": "0.0.0.0:6443", JOIN_FLAG: ""},
 }
 CONNECT_TIMEOUT_S: Final = 2.0

@@ -10,7 +10,7 @@ from typing import Final
 
 from node.checks.system import System, exists, read_text
 from node.host import mounts
-from node.pressure.settings import DISK_RESERVE
+from node.settings.pressure import DISK_RESERVE
 from steersman_common.checks.findings import Finding, error, ok, warning
 
 MIN_FREE_BYTES: Final = 200 << 20  # enough for a cluster's log and one small image

@@ -9,10 +9,10 @@ from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
+from node.agent.parts import Parts
 from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
-from node.parts import Parts
 from node.runtime.images import peers
 from steersman_common import httpserver
 from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response

@@ -6,7 +6,7 @@
     pages       maps paths to endpoints                 surges      reports a sudden rise in CPU usage
 
 The pages are served by the kubelet API (`node.kubeletapi`), and through the control plane (nodes/proxy) over a stream that
-the agent opens. The metrics are also on the agent's loopback listener (`node.listeners`, `formerport`).
+the agent opens. The metrics are also on the agent's loopback listener (`node.kubeletapi.listeners`, `formerport`).
 """
 
 from node.metrics.agent import NodeMetrics

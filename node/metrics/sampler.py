@@ -22,13 +22,12 @@ from node.metrics.cgroups import Cgroup
 from node.metrics.host import Host
 from node.runtime.interface import Container, ContainerKey, Runtime, RuntimeFailure
 from node.runtime.oci.cgroups import container_path
+from node.settings.agent import METRICS_INTERVAL_S
 from steersman.clock import Clock
 from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)
 
-# The interval of Kubernetes' metrics-server. A shorter interval detects load sooner, at a proportionally higher cost.
-INTERVAL_S: Final = 15.0
 # The minimum window of a container's first sample; a shorter one would mostly measure startup.
 MIN_WINDOW_S: Final = 1.0
 FIRST_S: Final = 1.0  # the interval between the agent's first two rounds
@@ -65,7 +64,7 @@ class Sampler:
         cgroup_parent: str,
         clock: Clock,
         send: Send,
-        interval_s: float = INTERVAL_S,
+        interval_s: float = METRICS_INTERVAL_S,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
         claims: Callable[[], Sequence[node_pb2.ClaimSample]] = tuple,
         oom_killed: Callable[[ContainerKey], None] = lambda _key: None,

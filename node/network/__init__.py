@@ -1,1 +1,1 @@
-"""The agent's use of the pod network: pod addresses, health checks and the mesh."""
+"""The agent's use of the pod network: pod addresses, health checks, the mesh, and `dataplane`, which combines them."""

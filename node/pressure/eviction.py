@@ -18,10 +18,10 @@ from node.pods.monitors import EVICTION_GRACE_S
 from node.pods.status import LOW_ON_RESOURCE
 from node.pods.worker import PodWorker
 from node.pressure import ranking
-from node.pressure.settings import CONDITIONS, INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from node.pressure.signals import Reading, Signals, device_of
 from node.pressure.usage import PodUsage
 from node.runtime.interface import RuntimeFailure
+from node.settings.pressure import CONDITIONS, INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from steersman import quantity
 
 log = logging.getLogger(__name__)

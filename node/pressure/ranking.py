@@ -7,7 +7,7 @@ from typing import Final
 
 from node.pods.admission import is_critical
 from node.podspec.resources import pod_request
-from node.pressure.settings import INODES, MEMORY, STORAGE
+from node.settings.pressure import INODES, MEMORY, STORAGE
 from steersman.types.core import Pod
 
 # Unlike the kubelet, we evict a pod for disk pressure only if the space that it frees reaches both of these minimums.

@@ -17,7 +17,7 @@ from node.pods.admission import is_critical
 from node.pods.host import PodHost
 from node.pods.status import NODE_SHUTDOWN
 from node.pods.worker import PodWorker
-from node.pressure.settings import ShutdownPeriods
+from node.settings.pressure import ShutdownPeriods
 from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)

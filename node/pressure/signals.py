@@ -14,8 +14,8 @@ from pathlib import Path
 
 from node.metrics.cgroups import number
 from node.metrics.host import Host, filesystem
-from node.pressure.settings import INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from node.runtime.oci.cgroups import ROOT, memory_limit_file
+from node.settings.pressure import INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 
 log = logging.getLogger(__name__)
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from node.metrics.host import Host
 from node.pods.host import PodHost
-from node.pressure.settings import INODES, MEMORY, PIDS, SIGNALS
 from node.pressure.signals import Reading, Signals, device_of
 from node.runtime import interface as rt
 from node.runtime.oci.cgroups import pod_path
+from node.settings.pressure import INODES, MEMORY, PIDS, SIGNALS
 from node.volumes.usage import tree_size
 from steersman.types.core import Pod
 

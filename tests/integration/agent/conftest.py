@@ -26,12 +26,12 @@ from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
 from control.store.local import LocalStore
 from control.transport.rpc import CallerResolver
-from node.agent import Agent
-from node.config import AgentConfig
+from node.agent.agent import Agent
 from node.controlplane.credentials import IdentityFile
 from node.controlplane.enrolment import Enrolment
 from node.host import mounts
 from node.runtime.interface import Container
+from node.settings.agent import AgentConfig
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError

@@ -14,9 +14,9 @@ import pytest
 from node.devices import deviceplugin_pb2 as pb
 from node.devices import podresources_pb2, podresources_pb2_grpc
 from node.host import mounts
-from node.nodestatus import Observer
 from node.plugins.sockets import open_channel
 from node.runtime.interface import ContainerSpec, Device, Mount
+from node.status.nodestatus import Observer
 from steersman.types import Node
 from tests.integration.agent.conftest import Host, Plane, eventually
 from tests.support.device_plugin import RESOURCE, Plugin, register

@@ -9,8 +9,8 @@ import pytest
 
 from installer import agent
 from installer.flags import Flags
-from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
+from node.settings.listening import DEFAULTS, METRICS_FLAG
 from steersman_common import httpserver
 
 

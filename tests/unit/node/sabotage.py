@@ -16,10 +16,10 @@ import grpc
 import msgspec
 
 from net.view import NetworkView, PolicyView
-from node.agent import Agent
-from node.config import AgentConfig
+from node.agent.agent import Agent
 from node.podspec.environment import Surroundings
 from node.runtime.interface import RuntimeFailure
+from node.settings.agent import AgentConfig
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from control.transport.duplex import refusal
+from node.agent.streams import RefusedError, log_attempt
 from node.pods.state import ContainerLocal, Waiting
-from node.streams import RefusedError, log_attempt
 from steersman import ApiError, AsyncClient
 from steersman.types import Pod
 from steersman.v1.streams_pb2 import LogsResponse

@@ -10,9 +10,9 @@ from control.sessions.registration import ensure_node
 from control.sessions.reports import node_status_request
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
-from node.nodestatus import HostFacts, NodeStatus
-from node.pressure.settings import PressureSettings
-from node.registration import Registration
+from node.settings.pressure import PressureSettings
+from node.settings.registration import Registration
+from node.status.nodestatus import HostFacts, NodeStatus
 from steersman.types import Node
 from steersman_common.conditionfields import ANNOTATION, PodNetworkProblem, annotation
 from steersman_common.nodebalancer import PortsInUse

@@ -5,16 +5,16 @@ from typing import Any
 
 import pytest
 
-from node import nodestatus
-from node.nodestatus import HostFacts, NodeStatus, Observer
+from node.agent.streams import RefusedError, log_attempt
 from node.pods.backoff import crashes_after, restart_delay, restarts, retry_delay
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from node.pods.status import phase, pod_status
 from node.podspec.resources import pod_requests, pod_resources, resources
-from node.pressure.settings import PressureSettings
-from node.registration import Registration
 from node.runtime.interface import ContainerKey
-from node.streams import RefusedError, log_attempt
+from node.settings.pressure import PressureSettings
+from node.settings.registration import Registration
+from node.status import nodestatus
+from node.status.nodestatus import HostFacts, NodeStatus, Observer
 from steersman.types import Pod
 from steersman.types.core import Container
 from steersman_common.podresources import qos_class

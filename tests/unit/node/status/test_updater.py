@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from node import statusupdater
 from node.runtime.interface import ConnectionChanged
+from node.status import updater
 from tests.unit.node.sabotage import Node, Trap
 
 
@@ -13,7 +13,7 @@ from tests.unit.node.sabotage import Node, Trap
 async def test_a_runtime_outage_makes_the_node_not_ready_after_the_grace_period(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(statusupdater, "PERIOD_S", 1e9)  # the periodic update must not be what reports it
+    monkeypatch.setattr(updater, "PERIOD_S", 1e9)  # the periodic update must not be what reports it
     node = Node(tmp_path, Trap())
     await node.start()
     try:
@@ -22,7 +22,7 @@ async def test_a_runtime_outage_makes_the_node_not_ready_after_the_grace_period(
         lost_at = node.clock.monotonic()
         node.runtime._publish(ConnectionChanged(connected=False))
         await node.until(lambda: ("node-1", "NodeNotReady") in node.recorded, "the outage is reported")
-        assert node.clock.monotonic() - lost_at >= statusupdater.RUNTIME_GRACE_S
+        assert node.clock.monotonic() - lost_at >= updater.RUNTIME_GRACE_S
         assert node.agent.parts.status.problem() == "container runtime is down"
         node.runtime._publish(ConnectionChanged(connected=True))
         await node.until(lambda: ("node-1", "NodeReady") in node.recorded, "the recovery is reported")

@@ -7,8 +7,8 @@ from typing import Final
 
 import click
 
-METRICS_FLAG, KUBELET_FLAG = "--metrics-listen", "--kubelet-listen"
-DEFAULTS: Final = {METRICS_FLAG: "127.0.0.1:10248", KUBELET_FLAG: "0.0.0.0:10250"}  # the kubelet's ports
+from node.settings.listening import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
+
 MAX_PORT: Final = 65535
 
 

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import click
 
-from node.pressure import settings
-from node.pressure.settings import PressureSettings, ShutdownPeriods
+from node.settings import pressure as settings
+from node.settings.pressure import PressureSettings, ShutdownPeriods
 from steersman_common.durations import parse_duration
 
 # The kubelet's defaults, and a threshold for PIDs.

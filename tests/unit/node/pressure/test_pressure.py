@@ -7,13 +7,14 @@ from pathlib import Path
 import pytest
 
 from node.metrics.host import Host
-from node.nodestatus import HostFacts, allocatable
-from node.pressure import ranking, settings
+from node.pressure import ranking
 from node.pressure.eviction import EvictionManager
-from node.pressure.settings import PressureSettings, thresholds
 from node.pressure.signals import Reading, Signals
 from node.pressure.usage import PodUsage
 from node.runtime.oci.cgroups import Cgroups
+from node.settings import pressure as settings
+from node.settings.pressure import PressureSettings, thresholds
+from node.status.nodestatus import HostFacts, allocatable
 from steersman.types import Pod
 
 MI = 1 << 20

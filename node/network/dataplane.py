@@ -11,7 +11,6 @@ import logging
 from collections.abc import Callable
 from functools import partial
 
-from node.config import AgentConfig
 from node.controlplane.leadercalls import LeaderCalls
 from node.envoy.manager import EnvoyManager
 from node.events import EventRecorder
@@ -23,6 +22,7 @@ from node.network.mesh import Mesh, NamespaceLinks
 from node.network.networking import MakeNetwork, Networking
 from node.pods.checkpoint import Checkpoint
 from node.pods.host import ClusterFacts
+from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile

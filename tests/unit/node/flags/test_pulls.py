@@ -1,14 +1,14 @@
 import click
 import pytest
 
-from node import pulloptions
+from node.flags import pulls as pull_flags
 
 
 def settings(*arguments):
     @click.command()
-    @pulloptions.pull_options
+    @pull_flags.pull_options
     def command(**options):
-        return pulloptions.read(**options)
+        return pull_flags.read(**options)
 
     return command.main(arguments, standalone_mode=False)[0]
 

@@ -4,7 +4,7 @@ import asyncio
 
 import grpc.aio
 
-from node.streams import Frame, _Peer
+from node.agent.streams import Frame, _Peer
 from steersman._streamframes import FRAME_BYTES, MAX_QUEUED_FRAMES
 
 

@@ -7,9 +7,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from node.pressure import options
-from node.pressure.settings import ShutdownPeriods
+from node.flags import pressure as options
 from node.pressure.shutdown import InhibitorError, ShutdownManager
+from node.settings.pressure import ShutdownPeriods
 
 CRITICAL = 2_000_000_000
 

@@ -14,9 +14,10 @@ from net.encryption.keeper import EncryptionStatus
 from node.checks.system import read_text
 from node.devices.registry import DeviceCount
 from node.metrics.host import parse_meminfo
-from node.pressure.settings import MEMORY, STORAGE, PressureSettings
-from node.registration import Registration
 from node.runtime.interface import Image
+from node.settings.agent import MAX_PODS
+from node.settings.pressure import MEMORY, STORAGE, PressureSettings
+from node.settings.registration import Registration
 from steersman import quantity
 from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
@@ -24,7 +25,6 @@ from steersman_common import conditionfields, podencryption
 from steersman_common.conditionfields import ConditionFields, PodNetworkProblem
 from steersman_common.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
 
-MAX_PODS = 110  # the kubelet's default
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
 POD_NETWORK_PROBLEM = PodNetworkProblem.TYPE
 

@@ -10,8 +10,8 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from node.listeners import Listeners
-from node.listenoptions import listener_options
+from node.flags.listening import listener_options
+from node.kubeletapi.listeners import Listeners
 from node.metrics import formerport
 from steersman.types import Pod
 from steersman_common import httpserver

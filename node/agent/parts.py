@@ -1,4 +1,4 @@
-"""Builds the agent's parts, each one after the parts that it uses. Nothing here starts anything: `node.agent` does.
+"""Builds the agent's parts, each one after the parts that it uses. Nothing here starts anything: `node.agent.agent` does.
 
 Where an earlier part must call a later one, there is no forward reference. Either the earlier part's loop takes the later
 part as an argument, or the earlier part has a callback that is set once the later part exists.
@@ -13,14 +13,14 @@ from functools import partial
 import msgspec
 
 from net.dns.resolvconf import ResolvConf
+from node.agent.configz import kubelet_configuration
+from node.agent.streams import StreamServer
 from node.cleanup.housekeeping import Housekeeping
 from node.cleanup.image_gc import ImageCollector
-from node.config import AgentConfig, kubelet_configuration
 from node.controlplane.imagetracker import TrackerClient
 from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
-from node.dataplane import DataPlane
 from node.devices.allocator import DeviceAllocator
 from node.devices.registry import DeviceRegistry
 from node.events import EventRecorder
@@ -35,10 +35,11 @@ from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import Sampler
 from node.metrics.surges import SurgeWatch
 from node.metrics.usage import Reader, Size
+from node.network.dataplane import DataPlane
 from node.network.networking import MakeNetwork
-from node.nodestatus import Observer, allocatable
 from node.plugins.watcher import PluginWatcher
 from node.pods.checkpoint import Checkpoint
+from node.pods.credentialproviders import CredentialProvider
 from node.pods.credentials import docker_configs
 from node.pods.exits import ExitWatch
 from node.pods.fencer import Fencer
@@ -49,12 +50,13 @@ from node.pressure.shutdown import ShutdownManager
 from node.pressure.signals import Signals
 from node.pressure.usage import PodUsage
 from node.runtime.interface import Runtime
+from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from node.state.objectfiles import ObjectFiles
 from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
-from node.statusupdater import StatusUpdater
-from node.streams import StreamServer
+from node.status.nodestatus import Observer, allocatable
+from node.status.updater import StatusUpdater
 from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import volumes_on_disk
@@ -80,8 +82,10 @@ class Parts:
         metrics: NodeMetrics,
         clock: Clock,
         sleep: Sleep,
+        credential_providers: tuple[CredentialProvider, ...],
     ) -> None:
         self.config = config
+        self._credential_providers = credential_providers
         self.runtime = runtime
         self.control = control
         self.metrics = metrics
@@ -193,7 +197,7 @@ class Parts:
                 config.logs_dir,
                 ResolvConf(config.resolv_conf),
                 docker_configs=docker_configs(config.kubelet_root),
-                credential_providers=config.credential_providers,
+                credential_providers=self._credential_providers,
                 allowed_unsafe_sysctls=config.allowed_unsafe_sysctls,
             ),
             cluster=self.data_plane.cluster,

@@ -1,18 +1,18 @@
-"""The labels, taints, provider ID and external address with which the agent registers its Node, and their flags.
+"""The flags for the labels, taints, provider ID and external address with which the agent registers its Node.
 
 They are validated at start-up: the leader would refuse an invalid Node again and again, far from the flag that caused it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator
 from ipaddress import IPv6Address
 from typing import Any, Final
 
 import click
 
 from node.network.hostipv6 import AUTO
+from node.settings.registration import Registration
 from steersman_common.destinations import special_purpose
 from steersman_common.ipfamilies import IPV6, canonical
 from steersman_common.names import label_value, qualified_name
@@ -20,17 +20,6 @@ from steersman_common.nodelabels import may_label
 from steersman_common.shell import shell_command
 
 TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-
-
-@dataclass(frozen=True, slots=True)
-class Registration:
-    """What the flags add to the Node object."""
-
-    labels: Mapping[str, str] = field(default_factory=dict)
-    taints: tuple[dict[str, str], ...] = ()
-    provider_id: str = ""
-    external_ip: str = ""
-    ipv6: str = ""  # an address, "auto", or "" for auto in a dual-stack cluster only
 
 
 def parse_labels(lists: Iterable[str]) -> dict[str, str]:

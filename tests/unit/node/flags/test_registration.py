@@ -1,8 +1,8 @@
 import pytest
 from click.testing import CliRunner
 
+from node.flags.registration import parse_labels, parse_taints
 from node.main import run
-from node.registration import parse_labels, parse_taints
 
 
 def test_labels_and_taints_are_lists_that_can_be_repeated():

@@ -1,6 +1,6 @@
 """Keeps the Node's status current: collects it from the agent's parts, reports changes and records their events.
 
-`node.nodestatus` builds the document. This module decides when to build it.
+`node.status.nodestatus` builds the document. This module decides when to build it.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ import msgspec
 
 from node.cleanup.image_gc import ImageCollector
 from node.controlplane.reporter import Reporter
-from node.dataplane import DataPlane
 from node.devices.registry import DeviceCount
-from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
+from node.network.dataplane import DataPlane
 from node.pods.host import PodHost
+from node.status.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from steersman.clock import rfc3339
 from steersman_common import podencryption
 from steersman_common.nodebalancer import PORTS_IN_USE

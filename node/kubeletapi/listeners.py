@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from node.host.isolation import keep_running
-from node.listenoptions import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
 from node.metrics import formerport
+from node.settings.listening import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
 from steersman_common import httpserver
 
 if TYPE_CHECKING:
+    from node.agent.parts import Parts
     from node.kubeletapi.server import ServeImages
-    from node.parts import Parts
     from steersman.types import Pod
 
 log = logging.getLogger("node")

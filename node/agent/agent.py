@@ -1,6 +1,6 @@
 """The agent: one process per node that runs the node's share of the desired state and reports what it observes.
 
-`Agent` drives the parts that `node.parts` builds: it starts them, and passes the session's messages to them. The session
+`Agent` drives the parts that `node.agent.parts` builds: it starts them, and passes the session's messages to them. The session
 delivers assignments, `PodWorkers` keeps one worker for each pod, and the `Reporter` sends the outcome back.
 
 The order of startup matters after a crash:
@@ -27,7 +27,7 @@ from functools import partial
 import grpc.aio
 import msgspec
 
-from node.config import AgentConfig
+from node.agent.parts import Parts
 from node.controlplane.homecluster import HomeCluster
 from node.controlplane.leader import Connect
 from node.controlplane.session import ControlPlane, Lease
@@ -36,11 +36,12 @@ from node.host.isolation import Sleep, keep_running
 from node.metrics import NodeMetrics
 from node.metrics.kubelet import KubeletSeries
 from node.network.networking import MakeNetwork, network_record
-from node.nodestatus import NodeStatus
-from node.parts import Parts
 from node.pods.checkpoint import PodRecord
+from node.pods.credentialproviders import CredentialProvider
 from node.runtime.interface import Runtime, RuntimeEvent
+from node.settings.agent import AgentConfig
 from node.state.objectfiles import NETWORK
+from node.status.nodestatus import NodeStatus
 from steersman.clock import Clock, Entropy
 from steersman.v1 import node_pb2
 from steersman.version import VERSION
@@ -67,11 +68,12 @@ class Agent:
         clock: Clock,
         entropy: Entropy,
         *,
+        credential_providers: tuple[CredentialProvider, ...] = (),
         sleep: Sleep = asyncio.sleep,
     ) -> None:
         metrics = NodeMetrics()
         control = ControlPlane(members, connect, Lease(0.0, -math.inf), metrics, clock, entropy, sleep)
-        self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep)
+        self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep, credential_providers)
         control.on_revoked = self._revoked
         self._home = HomeCluster(config.data_dir)
         control.check_cluster = partial(self._home.accept, config.name)

@@ -1,0 +1,1 @@
+"""The Node's status: `nodestatus` builds it, and `updater` decides when to report it."""
