@@ -3,6 +3,9 @@
 Each round of an autoscaler sets a threshold for each of its pods. Agents get them in answer to their measurements, and
 report the pods that stay above them (`node.metrics.surges`). A report starts a round, in which the surges can replace
 the averages. All of this is in the leader's memory, and a new leader rebuilds it within one measurement.
+
+A surge is usage above the target, and above 1.5 times the pod's last average, for three seconds. A shorter burst counts
+only towards the average, as in Kubernetes. The policies of `spec.behavior` apply to surges too.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A namespace is charged for everything that it keeps on the disk: its images, its blobs that have no tag, and its uploads
 in progress. Only the leader receives uploads, so only the leader checks the quota.
+
+Each layer counts once. Cluster-wide images and their layers count for no namespace.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ crash can neither leak a device nor give it out twice.
 
 The kubelet allocates devices when it admits a pod, and fails the pod for good if a plug-in is not ready. That happens
 after most reboots. Here the container waits instead, and starts as soon as its devices are available.
+
+A container that restarts keeps its devices, even unhealthy ones, and waits for the plug-in only if that requires
+`PreStartContainer`. It gets another device if the plug-in no longer lists its own.
 """
 
 from __future__ import annotations

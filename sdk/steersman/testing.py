@@ -34,7 +34,10 @@ START_TIME: Final = "2026-01-01T00:00:00Z"
 
 
 class SimulatedCluster:
-    """A simulated cluster for a test. Its `client` and `async_client` have an administrator's permissions on objects."""
+    """A simulated cluster for a test. Its `client` and `async_client` have an administrator's permissions on objects.
+
+    They raise the same exceptions as with a real cluster. The `timeout` of a wait or a watch counts simulated time.
+    """
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._connect(_Pipes(process))

@@ -2,6 +2,9 @@
 
 The machine's own CPU variant is preferred, then older variants, then the matching 32-bit architecture. An amd64 machine
 always counts as the baseline variant, whatever its CPU supports, so that all amd64 nodes run the same image.
+
+`steer image pull` and `load` store an index unchanged, even if they copy only some of its platforms, so that pods can
+name the image by its digest. `steer image push` then writes an index of those platforms, which has a new digest.
 """
 
 from __future__ import annotations

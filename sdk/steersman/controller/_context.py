@@ -120,7 +120,15 @@ class Context:
         """Create or update an owned object, which is garbage-collected with the reconciled object.
 
         Fields that you no longer set are removed, and fields that only others set are kept. If the name belongs to an
-        object that is not owned, the reconciliation fails.
+        object that is not owned, the reconciliation fails. To hand such an object over, give it a controller reference to
+        its owner, and the label `steersman.io/controller=NAME`. `kubectl replace` can remove that reference.
+
+        If somebody replaces one of your fields or list items, such as a port, yours is restored and theirs is removed.
+        A value that Kubernetes treats as a whole, such as a selector or `args`, is restored as a whole. To change an
+        immutable field, call `delete` and then `apply`.
+
+        An object can own objects only in its own namespace. To put an object into many namespaces, reconcile `Namespace`,
+        and set `metadata.namespace` in the object that you apply.
         """
         call, document = self._call, msgspec.json.decode(encode_json(obj))
         metadata = document.get("metadata", {})
@@ -158,7 +166,9 @@ class Context:
     def set_condition(self, condition: str, status: bool | None, reason: str, message: str = "") -> None:
         """Set a condition, such as "Ready", in the status of the reconciled object. None means "Unknown".
 
-        The condition gets the object's generation. Its transition time changes only when its status does.
+        The condition gets the object's generation. Its transition time changes only when its status does. To read
+        conditions as models, add `conditions: list[Condition] = field()` to the status class, with `Condition` from
+        `steersman.models.meta_v1`.
         """
         if status not in (True, False, None):
             raise TypeError(f"the status of a condition must be True, False or None, not {status!r}")

@@ -36,7 +36,8 @@ class Controller(Generic[R]):
     def finalizer(self, function: Function[R]) -> Function[R]:
         """Decorate a function that cleans up before an object is deleted.
 
-        The object stays until the function returns without raising and without calling `requeue_after`.
+        The object stays until the function returns without raising and without calling `requeue_after`. The finalizer
+        `controller.steersman.io/NAME` is added before an object is first reconciled.
         """
         if self._finalize is not None:
             raise ValueError(f"the controller {self._settings.name} already has a finalizer")
@@ -47,7 +48,11 @@ class Controller(Generic[R]):
         """Decorate a function that updates the status after a call raised, or one of its writes was rejected.
 
         It receives a new copy of the object, a `Context` and the error. Only its changes to the status and its events
-        are saved. The failed call is retried in any case.
+        are saved. The failed call is retried in any case. For a rejected write, the error is an `ApiError`. Conflicts are
+        retried for over a minute before they count as failures.
+
+        The handler's changes stay until the reconcile function sets the same fields. The event `ReconcileFailed` is
+        repeated every 30 minutes, or every 5 if the error's text keeps changing.
         """
         if self._handle_error is not None:
             raise ValueError(f"the controller {self._settings.name} already has an error handler")

@@ -26,6 +26,10 @@ def manifests(
     The roles cover only the kinds that the controllers declare. The Deployment comes last, and is named after the first
     controller. CustomResourceDefinitions are not included.
 
+    The roles grant `watch` and `patch` on the reconciled kind, and `patch` on its status. The kinds in `owns` get `watch`,
+    `create`, `patch` and `delete`, and those in `reads` get `watch`. A controller may also record events and renew its
+    Lease. If it has a `namespace`, namespaced kinds are granted only there.
+
     Args:
         controllers: The controllers that the image runs.
         image: An image whose default command calls `run`.

@@ -42,7 +42,11 @@ def run(*controllers: Controller[Any], cluster: str = "") -> None:
     """Run controllers until SIGINT or SIGTERM. Call this from the main thread.
 
     It connects as `Client.connect(cluster)` does. If $STEERSMAN_METRICS_PORT is set, it serves metrics on that port.
-    The process exits with status 1 if a controller cannot watch its kinds, or loses its Lease.
+    The process exits with status 1 if a controller cannot watch its kinds, or cannot renew its Lease for 10 seconds.
+    After a signal, running calls get 20 seconds to finish, and the Lease is then released.
+
+    The Lease is in the controller's `namespace`, or else in `kube-system`. Copies of a controller with different values of
+    `namespace` therefore do not exclude each other.
     """
     settings_of(controllers)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
