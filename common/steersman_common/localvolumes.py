@@ -39,6 +39,7 @@ ADOPTED: Final = "steersman.io/adopted"  # the name of the orphaned directory th
 MOVING_TO: Final = "steersman.io/moving-to"  # the node that the data is being copied to; no pod may mount the volume
 COPIED_TO: Final = "steersman.io/copied-to"  # "NODE/ID" of an unfinished move that may have left a copy there
 MOVED_FROM: Final = "steersman.io/moved-from"  # "NODE/UID" of the volume before a move, until the old copy is deleted
+JOURNAL: Final = "steersman.io/replacement"  # marks the volume that records an unfinished move; see `journal_name`
 
 SHARED_PATH: Final = "/var/lib/steersman/shared"  # where nodes mount the shared file system
 
@@ -55,6 +56,11 @@ def shared_class() -> dict[str, Any]:
         "volumeBindingMode": "WaitForFirstConsumer",
         "allowVolumeExpansion": True,
     }
+
+
+def journal_name(volume: str) -> str:
+    """Return the name of the PersistentVolume that records a volume's unfinished move."""
+    return f"{volume}-new"
 
 
 def is_local(volume: KubeObject) -> bool:

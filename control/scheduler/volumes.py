@@ -26,6 +26,7 @@ from steersman_common.localvolumes import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # a class of statically provisioned volumes
+OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation: overrides storageClassName
 SHARED_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
 
 
@@ -44,7 +45,7 @@ class VolumeLookup:
 
     def waits(self, claim: PersistentVolumeClaim) -> bool:
         """Return whether a claim's binding waits for its first consumer."""
-        storage_class = self.storage_class(claim.spec.storage_class_name) if claim.spec.storage_class_name else None
+        storage_class = self.storage_class(class_of(claim))
         return storage_class is not None and waits(claim, storage_class)
 
     def volume_of(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
@@ -59,6 +60,11 @@ class VolumeLookup:
             claim = self.claim(pod.namespace, pod_claim.name)
             if claim is not None and self.volume_of(claim) is None:
                 yield claim
+
+
+def class_of(obj: PersistentVolume | PersistentVolumeClaim) -> str:
+    """Return the name of a volume's or claim's StorageClass, or ""."""
+    return obj.metadata.annotations.get(OLD_CLASS, obj.spec.storage_class_name)
 
 
 def waits(claim: PersistentVolumeClaim, storage_class: StorageClass) -> bool:
@@ -78,11 +84,26 @@ def is_exclusive(claim: PersistentVolumeClaim | None) -> bool:
 
 def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
     """Return why a volume does not satisfy a claim, or None if it does."""
+    if problem := other_class(volume, claim) or incompatible(volume, claim):
+        return problem
+    selector = claim.spec.selector
+    if selector is not None and not from_label_selector(selector).matches(volume.metadata.labels):
+        return "its labels do not match the claim's selector"
+    return None
+
+
+def other_class(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
+    """Describe the difference between a volume's and a claim's class, or return None."""
+    if class_of(volume) == class_of(claim):
+        return None
+    return f"its storage class is {class_of(volume)!r}, not {class_of(claim)!r}"
+
+
+def incompatible(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
+    """Return why a claim could not use a volume even if it were reserved for the claim, or None."""
     spec, request = volume.spec, claim.spec
     if volume.deleting:
         return "it is being deleted"
-    if spec.storage_class_name != request.storage_class_name:
-        return f"its storage class is {spec.storage_class_name!r}, not {request.storage_class_name!r}"
     if spec.volume_mode != request.volume_mode:
         return f"its volumeMode is {spec.volume_mode}, not {request.volume_mode}"
     if spec.volume_attributes_class_name != request.volume_attributes_class_name:
@@ -95,8 +116,6 @@ def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
         return f"it lacks the access mode {', '.join(sorted(missing))}"
     if size(volume) < requested_size(claim):
         return f"its capacity is {spec.capacity.get('storage', '0')}, less than {request.resources.requests.get('storage')}"
-    if request.selector is not None and not from_label_selector(request.selector).matches(volume.metadata.labels):
-        return "its labels do not match the claim's selector"
     return None
 
 

@@ -14,7 +14,6 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
-from steersman_cli.volumes.replacement import JOURNAL
 from steersman_common import localvolumes as local
 from steersman_common.notfound import ignoring
 from steersman_common.trash import TrashedVolume
@@ -208,7 +207,7 @@ def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
     status, message = document.get("status", {}).get("phase", ""), annotations.get(local.PROBLEM_MESSAGE, "")
     if metadata.get("deletionTimestamp") and local.PROTECTION not in metadata.get("finalizers", ()):
         status = TERMINATING
-    elif JOURNAL in annotations:
+    elif local.JOURNAL in annotations:
         status = "Moving"
     elif hostname and hostname not in by_hostname:
         status, message = MISSING, f"{hostname} is not in the cluster"

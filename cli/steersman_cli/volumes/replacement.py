@@ -3,6 +3,7 @@
 That takes a deletion and a creation. To survive an interruption, both documents are first saved in a journal. The
 journal is a PersistentVolume too: it needs no further permission, its creation shows that admission accepts the new
 volume, and it keeps the new node's data from being listed as orphaned. No claim can bind it, and nodes ignore it.
+While it exists, the volume binder does not restore the finalizers of either volume.
 
 The deletion of the old volume is the commit point. `resume` rolls back before it, and forward after it.
 """
@@ -18,9 +19,9 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman_common import localvolumes as local
+from steersman_common.localvolumes import JOURNAL
 
 VOLUMES: Final = "persistentvolumes"
-JOURNAL: Final = "steersman.io/replacement"
 POLICY: Final = "persistentVolumeReclaimPolicy"
 
 
@@ -71,7 +72,7 @@ def _journal(old: Document, new: Document) -> Document:
     }
     del annotations[local.PROVISIONED_BY]
     return new | {
-        "metadata": {"name": f"{name}-new", "labels": new["metadata"]["labels"], "annotations": annotations},
+        "metadata": {"name": local.journal_name(name), "labels": new["metadata"]["labels"], "annotations": annotations},
         "spec": new["spec"] | {POLICY: "Retain", "claimRef": {"namespace": "kube-system", "name": f"moving-{name}"}},
     }
 

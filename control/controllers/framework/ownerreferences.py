@@ -81,6 +81,11 @@ def _reference_patch(obj: KubeObject, entry: dict[str, Any], field: str, finaliz
     return Patch.of(obj, {"metadata": metadata}, format="strategic")
 
 
+def add_finalizer(obj: KubeObject, finalizer: str) -> Patch:
+    """Add a finalizer, unless the object has changed: the patch replaces the whole list."""
+    return Patch.of(obj, {"metadata": {"finalizers": [*obj.metadata.finalizers, finalizer]}}, if_unchanged=True)
+
+
 def remove_finalizer(obj: KubeObject, finalizer: str) -> Patch:
     """Remove a finalizer, unless the object has changed: the patch replaces the whole list."""
     remaining = [name for name in obj.metadata.finalizers if name != finalizer]

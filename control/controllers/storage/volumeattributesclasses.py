@@ -17,9 +17,9 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.framework.ownerreferences import remove_finalizer
+from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
 from control.views.kinds import VolumeAttributesClass
-from steersman._reconciliation.intents import Failure, Patch, Plan, Result
+from steersman._reconciliation.intents import Failure, Plan, Result
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 FINALIZER: Final = "kubernetes.io/vac-protection"
@@ -38,8 +38,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     plan, attributes_class = Plan(), view.attributes_class
     has_finalizer = FINALIZER in attributes_class.metadata.finalizers
     if not attributes_class.deleting and not has_finalizer:
-        patch = {"metadata": {"finalizers": [*attributes_class.metadata.finalizers, FINALIZER]}}
-        plan.add(Patch.of(attributes_class, patch, if_unchanged=True))
+        plan.add(add_finalizer(attributes_class, FINALIZER))
     elif attributes_class.deleting and has_finalizer and not view.used:
         plan.add(remove_finalizer(attributes_class, FINALIZER), f"no claim or volume uses {attributes_class.name}")
     return plan.result()

@@ -10,7 +10,7 @@ from control.insight.why import capacity, errors, missing, trashed
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, symptom, waiting, warnings, wrong
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
-from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
+from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatible, other_class, unfit
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -113,6 +113,8 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
             reworded(restore, from_trash + " ask an administrator whether it exists. If it was erased, {}"),
         )
     owner = volume.spec.claim_ref
+    if owner is None and (mismatch := incompatible(volume, claim) or other_class(volume, claim)):
+        return f"{cause}, which does not match: {mismatch}", "recreate the claim with settings that match the volume"
     if owner is None or owner.uid in ("", claim.uid) or (owner.namespace, owner.name) != (claim.namespace, claim.name):
         return None
     if volume.deleting or volume.spec.persistent_volume_reclaim_policy == "Delete":
@@ -167,7 +169,7 @@ def volumes_in(pod: Pod, message: str) -> Iterator[Field]:
 
 
 def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
-    name, subject = claim.spec.storage_class_name or "", f"PersistentVolumeClaim {claim.name}"
+    name, subject = class_of(claim), f"PersistentVolumeClaim {claim.name}"
     storage_class = view.get(StorageClass, "", name)
     is_static = storage_class.provisioner == NO_PROVISIONER if storage_class else not name
     if (is_static or storage_class is None) and (nearest := _nearest_volume(view, claim)):
@@ -197,9 +199,7 @@ def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | N
     """Why the unused volumes of the claim's class do not bind. A class of static volumes needs no StorageClass."""
     reasons: list[Reason] = []
     for volume in view.list(PersistentVolume):
-        if (volume.spec.storage_class_name or "") != (
-            claim.spec.storage_class_name or ""
-        ) or volume.status.phase == "Bound":
+        if class_of(volume) != class_of(claim) or volume.status.phase == "Bound":
             continue
         subject = f"PersistentVolume {volume.name}"
         if mismatch := unfit(volume, claim):

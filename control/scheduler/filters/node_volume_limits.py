@@ -14,6 +14,7 @@ import numpy as np
 from control.scheduler.nodes import NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import PodInfo
+from control.scheduler.volumes import class_of
 from steersman.types.storage import PersistentVolumeClaim
 
 REASON: Final = "node(s) exceed max volume count"
@@ -45,7 +46,7 @@ def _volume(nodes: NodeTable, claim: PersistentVolumeClaim | None) -> DriverVolu
     volume = nodes.volumes.volume_of(claim)
     if volume is not None:
         return (volume.spec.csi.driver, volume.spec.csi.volume_handle) if volume.spec.csi is not None else None
-    storage_class = nodes.volumes.storage_class(claim.spec.storage_class_name)
+    storage_class = nodes.volumes.storage_class(class_of(claim))
     return (storage_class.provisioner, claim.key) if storage_class is not None else None
 
 

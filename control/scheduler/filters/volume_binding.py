@@ -14,7 +14,7 @@ from control.scheduler.filters.node_affinity import matching
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import ClaimName, PodInfo
-from control.scheduler.volumes import NO_PROVISIONER, requested_size, unfit
+from control.scheduler.volumes import NO_PROVISIONER, class_of, requested_size, unfit
 from steersman import quantity
 from steersman.types.core import NodeSelectorRequirement, NodeSelectorTerm
 from steersman.types.meta import LabelSelector
@@ -74,7 +74,7 @@ def _reachable(volume: PersistentVolume, nodes: NodeTable) -> Mask:
 def _can_bind(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
     """Return the nodes on which a claim can bind to a free volume or be provisioned."""
     lookup = nodes.volumes
-    storage_class = lookup.storage_class(claim.spec.storage_class_name)
+    storage_class = lookup.storage_class(class_of(claim))
     if storage_class is not None and storage_class.provisioner != NO_PROVISIONER:
         return _in_topologies(storage_class, nodes)
     feasible = np.zeros(nodes.size, np.bool_)
@@ -101,18 +101,14 @@ def _in_topologies(storage_class: StorageClass, nodes: NodeTable) -> Mask:
 def _has_capacity(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
     """Return the nodes with enough CSIStorageCapacity for a claim. All nodes pass if the driver does not track it."""
     lookup = nodes.volumes
-    storage_class = lookup.storage_class(claim.spec.storage_class_name)
+    storage_class = lookup.storage_class(class_of(claim))
     driver = lookup.driver(storage_class.provisioner) if storage_class is not None else None
     if driver is None or not driver.spec.storage_capacity:
         return np.ones(nodes.size, np.bool_)
     feasible, requested = np.zeros(nodes.size, np.bool_), requested_size(claim)
     for entry in lookup.capacities():
         limit = entry.maximum_volume_size or entry.capacity
-        if (
-            entry.storage_class_name == claim.spec.storage_class_name
-            and limit
-            and quantity.parse(str(limit)) >= requested
-        ):
+        if entry.storage_class_name == class_of(claim) and limit and quantity.parse(str(limit)) >= requested:
             feasible |= _selected(entry.node_topology, nodes)
     return feasible
 

@@ -14,7 +14,17 @@ from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 from steersman_cli.volumes import listing, recovery
-from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman_common.localvolumes import (
+    ACTUAL_CAPACITY,
+    DISK_FULL,
+    JOURNAL,
+    PROBLEM,
+    PROVISIONER,
+    SELECTED_NODE,
+    journal_name,
+    name_on_node,
+)
+from steersman_common.trash import PERIOD
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 BACKOFF_S = 12.0  # longer than a refused pod waits
@@ -240,3 +250,53 @@ async def test_a_claim_whose_selected_node_cannot_serve_it_is_scheduled_again(wo
     await world.client.create(selected)
     await world.fixpoint()
     assert SELECTED_NODE not in (await world.client.get("pvc", "data"))["metadata"].get("annotations", {})
+
+
+async def static_volume(world: Any) -> dict[str, Any]:
+    """Create a volume and bind the claim `data` to it. Return the volume's manifest."""
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}
+    manifest = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "static"}, "spec": spec}
+    await world.apply(manifest, claim(storageClassName=""))
+    await world.fixpoint()
+    return manifest
+
+
+async def test_replaced_volume_is_protected_from_deletion_again(world: Any) -> None:
+    await world.client.update(await static_volume(world))
+    await world.fixpoint()
+    await world.client.delete("persistentvolumes", "static")
+    await world.fixpoint()
+    assert (await world.client.get("persistentvolumes", "static"))["status"]["phase"] == "Bound"
+
+
+async def test_replaced_volume_does_not_go_to_a_waiting_claim(world: Any) -> None:
+    manifest = await static_volume(world)
+    await world.apply(claim("another", storageClassName=""))
+    await world.fixpoint()
+    await world.client.update(manifest)
+    await world.fixpoint()
+    assert (await world.client.get("persistentvolumes", "static"))["spec"]["claimRef"]["name"] == "data"
+
+
+async def test_volume_gets_no_finalizer_while_it_has_the_journal_of_a_move(world: Any) -> None:
+    manifest = await static_volume(world)
+    await world.apply(manifest | {"metadata": {"name": journal_name("static"), "annotations": {JOURNAL: "{}"}}})
+    for name in ("static", journal_name("static")):
+        await world.client.patch("persistentvolumes", name, {"metadata": {"finalizers": None}})
+    await world.fixpoint()
+    assert [volume["metadata"].get("finalizers") for volume in await world.client.list("persistentvolumes")] == [
+        None
+    ] * 2
+
+
+async def test_volume_whose_finalizers_were_all_removed_does_not_go_to_the_trash(world: Any) -> None:
+    await nodes(world, "n1")
+    await world.apply(storage_class(), claim(), pod_with_volume("user"))
+    await world.fixpoint()
+    (volume,) = await world.client.list("persistentvolumes")
+    await world.client.patch("persistentvolumes", volume["metadata"]["name"], {"metadata": {"finalizers": None}})
+    await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: "24h"}}})
+    await world.client.delete("pods", "user", "default")
+    await world.client.delete("persistentvolumeclaims", "data", "default")
+    await world.fixpoint()
+    assert [*await world.client.list("persistentvolumes"), *await world.client.list("trashedvolumes")] == []

@@ -8,19 +8,14 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.controllers.storage.persistentvolumes import (
-    CLAIM_FINALIZER,
-    COMPLETED,
-    OLD_CLASS,
-    PersistentVolumeController,
-    View,
-    reconcile,
-    unfit,
-)
+from control.controllers.storage.binding import BOUND_BY, CLAIM_FINALIZER, COMPLETED
+from control.controllers.storage.persistentvolumes import PersistentVolumeController, reconcile
+from control.controllers.storage.volumeview import View
+from control.scheduler.volumes import OLD_CLASS, unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman_common.localvolumes import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 
@@ -28,7 +23,8 @@ GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 def volume(name: str = "v", size: str = "1Gi", phase: str = "", meta: Any = None, **spec: Any) -> PersistentVolume:
     return PersistentVolume.from_dict(
         {
-            "metadata": {"name": name, "uid": f"uid-{name}", "resourceVersion": "5", **(meta or {})},
+            "metadata": {"name": name, "uid": f"uid-{name}", "resourceVersion": "5", "finalizers": [PROTECTION]}
+            | (meta or {}),
             "spec": {"capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], **spec},
             "status": {"phase": phase},
         }
@@ -38,9 +34,12 @@ def volume(name: str = "v", size: str = "1Gi", phase: str = "", meta: Any = None
 def claim(
     size: str = "1Gi", phase: str = "Pending", meta: Any = None, held: str = "", **spec: Any
 ) -> PersistentVolumeClaim:
+    metadata = {"name": "c", "namespace": "ka", "uid": "uid-c", "resourceVersion": "6", "finalizers": [CLAIM_FINALIZER]}
+    if phase != "Pending":
+        metadata["annotations"] = {COMPLETED: "yes"}
     return PersistentVolumeClaim.from_dict(
         {
-            "metadata": {"name": "c", "namespace": "ka", "uid": "uid-c", "resourceVersion": "6", **(meta or {})},
+            "metadata": metadata | (meta or {}),
             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **spec},
             "status": {"phase": phase, **({"capacity": {"storage": held}} if held else {})},
         }
@@ -76,8 +75,11 @@ def test_a_binding_is_finished_step_by_step(now: Any) -> None:
     mine = volume(claimRef=HELD)
     (names,) = reconcile(View(claim(), volumes=(mine,)), now).intents
     assert isinstance(names, Patch)
-    assert names.patch == {"metadata": {"annotations": {COMPLETED: "yes"}}, "spec": {"volumeName": "v"}}
-    bound = claim(volumeName="v")
+    assert names.patch == {
+        "metadata": {"annotations": {COMPLETED: "yes", BOUND_BY: "yes"}},
+        "spec": {"volumeName": "v"},
+    }
+    bound = claim(volumeName="v", meta=names.patch["metadata"])
     (status,) = reconcile(View(bound, mine), now).intents
     assert isinstance(status, UpdateStatus)
     assert status.status == {"phase": "Bound", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}}
@@ -205,7 +207,12 @@ def test_a_volume_that_nobody_can_delete_says_who_has_to(now: Any) -> None:
 def test_a_claim_that_lost_its_volume_says_so(now: Any) -> None:
     status, event = reconcile(View(claim(volumeName="v", phase="Bound"), None), now).intents
     assert isinstance(status, UpdateStatus)
-    assert status.status == {"phase": "Lost"}
+    assert status.status == {
+        "phase": "Lost",
+        "accessModes": None,
+        "capacity": None,
+        "currentVolumeAttributesClassName": None,
+    }
     assert isinstance(event, RecordEvent)
 
 
@@ -215,7 +222,7 @@ def test_what_is_in_use_is_held_until_it_is_not(now: Any) -> None:
     (patch,) = reconcile(View(leaving), now).intents
     assert isinstance(patch, Patch)
     assert patch.patch == {"metadata": {"finalizers": ["example.com/x"]}}
-    held = volume(meta={**GONE, "finalizers": ["kubernetes.io/pv-protection"]}, claimRef=HELD)
+    held = volume(phase="Bound", meta={**GONE, "finalizers": ["kubernetes.io/pv-protection"]}, claimRef=HELD)
     assert reconcile(View(claim(volumeName="v"), held, of_claim=False), now).intents == ()
     (patch,) = reconcile(View(None, held, of_claim=False), now).intents
     assert isinstance(patch, Patch)
@@ -225,7 +232,140 @@ def test_what_is_in_use_is_held_until_it_is_not(now: Any) -> None:
 @pytest.mark.parametrize("cached_claim", [None, claim(meta={"uid": "uid-deleted"})], ids=["missing", "outdated"])
 async def test_a_stale_cache_of_claims_does_not_release_a_volume(now: Any, cached_claim: Any) -> None:
     cached = {PersistentVolume: volume(phase="Bound", claimRef=HELD), PersistentVolumeClaim: cached_claim}
-    context = Mock(cache=lambda kind: Mock(get=lambda *_: cached.get(kind)))
+    context = Mock(cache=lambda kind, **_indexes: Mock(get=lambda *_: cached.get(kind)))
     context.client.get = AsyncMock(return_value=claim(volumeName="v"))
     view = await PersistentVolumeController(context).observe(("", "v"), None)
     assert not reconcile(view, now).intents
+
+
+# --- objects that a user has replaced or edited ---
+
+
+def test_claim_gets_its_finalizer_back(now: Any) -> None:
+    replaced = claim(volumeName="v", phase="Bound", held="1Gi", meta={"finalizers": ["example.com/x"]})
+    (patch,) = reconcile(View(replaced, volume(claimRef=HELD)), now).intents
+    assert isinstance(patch, Patch)
+    assert (patch.patch, patch.revision) == ({"metadata": {"finalizers": ["example.com/x", CLAIM_FINALIZER]}}, "6")
+
+
+def test_volume_gets_its_finalizer_back(now: Any) -> None:
+    (patch,) = reconcile(View(None, volume(meta={"finalizers": []}), of_claim=False), now).intents
+    assert isinstance(patch, Patch)
+    assert (patch.patch, patch.revision) == ({"metadata": {"finalizers": [PROTECTION]}}, "5")
+
+
+def test_volume_stays_unprotected_while_it_is_moved(now: Any) -> None:
+    unprotected = volume(phase="Available", meta={"finalizers": []})
+    assert reconcile(View(None, unprotected, of_claim=False, is_moving=True), now).intents == ()
+
+
+def test_bound_claim_gets_its_annotation_back(now: Any) -> None:
+    replaced = claim(volumeName="v", phase="Bound", held="1Gi", meta={"annotations": {}})
+    (patch,) = reconcile(View(replaced, volume(claimRef=HELD)), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"metadata": {"annotations": {COMPLETED: "yes"}}}
+
+
+@pytest.mark.parametrize("deletion", [{}, GONE], ids=["live", "terminating"])
+def test_bound_claim_takes_back_a_replaced_volume_even_if_it_no_longer_fits(now: Any, deletion: Any) -> None:
+    expanded = claim("2Gi", volumeName="v", phase="Bound", meta=deletion)
+    (patch,) = reconcile(View(expanded, volume(), used=True), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["spec"]["claimRef"]["uid"] == "uid-c"
+
+
+def test_terminating_volume_becomes_released_so_that_its_driver_deletes_it(now: Any) -> None:
+    held = volume(phase="Bound", meta={**GONE, "finalizers": ["example.com/driver"]}, claimRef=HELD)
+    (status,) = reconcile(View(None, held, of_claim=False), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert status.status["phase"] == "Released"
+
+
+# --- claims that name a volume, and volumes that name a claim ---
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [{"accessModes": ["ReadWriteOncePod"]}, {"size": "1Mi"}, {"volumeMode": "Block"}, {"storageClassName": "other"}],
+)
+def test_claim_does_not_bind_a_named_volume_that_does_not_fit(now: Any, spec: Any) -> None:
+    (event,) = reconcile(View(claim(volumeName="v"), volume(**spec)), now).intents
+    assert isinstance(event, RecordEvent)
+    assert event.reason == "VolumeMismatch"
+
+
+def test_claim_binds_a_named_volume_whatever_its_selector(now: Any) -> None:
+    (patch,) = reconcile(View(claim(volumeName="v", selector={"matchLabels": {"a": "b"}}), volume()), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["metadata"] == {"annotations": {BOUND_BY: "yes"}}
+
+
+def test_claim_of_the_default_class_binds_a_named_volume_without_a_class_and_warns(now: Any) -> None:
+    view = View(claim(volumeName="v", storageClassName="local"), volume(), default_class="local")
+    patch, event = reconcile(view, now).intents
+    assert isinstance(patch, Patch)
+    assert isinstance(event, RecordEvent)
+    assert 'storageClassName: ""' in event.message
+
+
+def test_claim_reports_that_its_named_volume_is_taken(now: Any) -> None:
+    (event,) = reconcile(View(claim(volumeName="v"), volume(claimRef={**REF, "name": "d"})), now).intents
+    assert isinstance(event, RecordEvent)
+    assert event.reason == "FailedBinding"
+
+
+def test_reserved_volume_is_bound_whatever_the_class_and_selector_of_the_claim(now: Any) -> None:
+    wanted = claim(storageClassName="local", selector={"matchLabels": {"a": "b"}})
+    (patch,) = reconcile(View(wanted, volumes=(volume(claimRef=REF),), waits=True), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["spec"]["claimRef"]["uid"] == "uid-c"
+
+
+def test_claim_reports_why_its_reserved_volume_does_not_fit(now: Any) -> None:
+    reserved = volume(claimRef=REF, accessModes=["ReadWriteMany"])
+    event, _ = reconcile(View(claim(), volumes=(reserved,), waits=True), now).intents
+    assert isinstance(event, RecordEvent)
+    assert "lacks the access mode ReadWriteOnce" in event.message
+
+
+def test_volume_with_fewer_access_modes_is_preferred_to_a_smaller_one(now: Any) -> None:
+    there = (volume("shared", accessModes=["ReadWriteOnce", "ReadWriteMany"]), volume("large", "5Gi"))
+    (patch,) = reconcile(View(claim(), volumes=there), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.name == "large"
+
+
+def test_class_annotation_selects_the_volume(now: Any) -> None:
+    there = (volume("plain"), volume("slow", "5Gi", storageClassName="slow"))
+    (patch,) = reconcile(View(claim(meta={"annotations": {OLD_CLASS: "slow"}}), volumes=there), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.name == "slow"
+
+
+def test_selected_node_is_removed_if_no_volume_was_provisioned(now: Any) -> None:
+    scheduled = claim(meta={"annotations": {SELECTED_NODE: "node-2"}})
+    (patch,) = reconcile(View(scheduled, volumes=(volume(claimRef=HELD),)), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["metadata"]["annotations"][SELECTED_NODE] is None
+
+
+@pytest.mark.parametrize(("annotations", "claim_ref"), [({BOUND_BY: "yes"}, None), ({}, {"uid": None})])
+def test_volume_is_unbound_if_its_claim_has_another_volume(now: Any, annotations: Any, claim_ref: Any) -> None:
+    spare = volume(claimRef=HELD, meta={"annotations": annotations})
+    (patch,) = reconcile(View(claim(volumeName="other"), spare, of_claim=False), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["spec"] == {"claimRef": claim_ref}
+
+
+def test_provisioned_volume_is_released_if_its_claim_has_another_volume(now: Any) -> None:
+    provisioned = {"annotations": {PROVISIONED_BY: "disks"}}
+    spare = volume(claimRef=HELD, meta=provisioned, persistentVolumeReclaimPolicy="Delete")
+    (status,) = reconcile(View(claim(volumeName="other"), spare, of_claim=False), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert status.status["phase"] == "Released"
+
+
+def test_claim_reports_that_its_class_does_not_exist(now: Any) -> None:
+    (event,) = reconcile(View(claim(storageClassName="slow")), now).intents
+    assert isinstance(event, RecordEvent)
+    assert (event.reason, event.message) == ("ProvisioningFailed", 'storageclass.storage.k8s.io "slow" not found')

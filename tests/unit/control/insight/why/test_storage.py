@@ -143,3 +143,10 @@ def test_a_volume_explains_its_phase(phase: str, text: str) -> None:
     volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}
     world.put(volume | {"spec": spec, "status": {"phase": phase}})
     assert text in world.why("PersistentVolume", "disk", "").answer
+
+
+def test_a_claim_that_names_a_volume_that_does_not_match_gets_the_mismatch() -> None:
+    world = with_claim(phase="Pending")
+    spec = {"capacity": {"storage": "1Mi"}}
+    world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": spec})
+    assert "which does not match: its capacity is 1Mi, less than 200Mi" in texts(world.why(CLAIM, "notes"))
