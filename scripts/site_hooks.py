@@ -15,7 +15,7 @@ from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 
 INDEX: Final = "docs/README.md"
-OTHER_PAGES: Final = ("*.md", "ansible/*.md", "bench/*.md", "sdk/*.md", "examples/*/*.md")
+OTHER_PAGES: Final = ("*.md", "ansible/*.md", "bench/*.md", "sdk/*.md", "tests/*.md", "examples/*/*.md")
 LINK: Final = re.compile(r"\[(?P<text>[^][]*)\]\((?P<path>[\w./-]+)\)")  # relative, and without an anchor
 TABLE_CELL: Final = re.compile(r"<td>.*</td>")
 

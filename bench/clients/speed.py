@@ -1,4 +1,8 @@
-"""Measures the SDK and its peers against one member. The libraries take turns, and each figure is a median."""
+"""Measures the SDK and its peers against one member. The libraries take turns, and each figure is a median.
+
+There are three rounds, each in a new process. A client reads four fields of every pod, and the watch replays stored
+events.
+"""
 
 from __future__ import annotations
 

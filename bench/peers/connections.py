@@ -2,6 +2,9 @@
 
 The row `services` samples each system for half a second, minutes apart. A handshake's time varies more between such
 samples than between the systems.
+
+The published figure is from 194 turns of 200 handshakes each, with the servers paused, and with CPU priority on a busy
+machine.
 """
 
 from __future__ import annotations

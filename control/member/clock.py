@@ -11,6 +11,15 @@ Certificates and tokens have a second such clock, which accepts a jump much soon
 system clock, and they can be issued again.
 
 Not detected: a clock that was wrong already when the process started. `steersman._wallclock` deals with its timestamps.
+
+After a wrong clock has been corrected, the times that it left more than 5 minutes in the future are handled as follows:
+
+- Members' and nodes' certificates and pods' tokens are replaced. Users' certificates and join tokens are refused.
+- A CronJob's schedule continues from the current time.
+- Jobs' deadlines and TTLs, progress deadlines and tolerations start again. A Job's back-off and `minReadySeconds` are
+  skipped.
+- Revisions, nodes' Leases and unused image blobs get the current time.
+- Events and certificate signing requests are deleted.
 """
 
 from __future__ import annotations

@@ -9,6 +9,10 @@ it is no longer processed until it changes.
 Both raise `StalledError` when the work was interrupted, and `SetAsideError` when the object is set aside. `guard.py`
 detects stalls, and `strikes.py` counts stalls and crashes across restarts. There is one watchdog per process, because
 it uses signals. It interrupts nothing until `steer-control` starts it.
+
+Workloads, Services, Endpoints, autoscalers, disruption budgets, quotas, pods in the scheduler and Ingresses are set
+aside with an event. CustomResourceDefinitions, and objects in cache indexes and their callbacks, are only logged. The
+remaining controllers and the translation of Gateways are interrupted and retried, but never set an object aside.
 """
 
 from __future__ import annotations

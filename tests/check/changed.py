@@ -1,4 +1,7 @@
-"""Finds the tests that a change can break, by following imports."""
+"""Finds the tests that a change can break, by following imports.
+
+It misses code that a test runs in another process, such as a lab's servers or `steer`.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 coverage.py's own tracer saves its data at exit, but a lab's processes are killed, and members cannot write to the
 clone. So this module replaces the cached bytecode of each source file. Every statement sets one byte in a file that all
 processes map into memory. A line is therefore recorded before it runs, and no process needs a setting or a clean exit.
+
+Do not edit the source during a run. Installed copies on bare hosts and in guests are not recorded, nor are files that
+run as scripts, or branches.
 """
 
 from __future__ import annotations

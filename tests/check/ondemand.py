@@ -1,4 +1,8 @@
-"""Runs suites one step after the other, and records each step that passes, so that a run can be resumed."""
+"""Runs suites one step after the other, and records each step that passes, so that a run can be resumed.
+
+A suite whose needs are missing is reported as not run. A step fails if all its tests were skipped, and its log is in
+`build/check/SUITE/`. `--resume` skips the steps that have passed on the same commit, with the same uncommitted changes.
+"""
 
 from __future__ import annotations
 

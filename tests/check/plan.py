@@ -1,4 +1,12 @@
-"""Runs the parts of `./check` in stages, retries failed tests, and prints the summary."""
+"""Runs the parts of `./check` in stages, retries failed tests, and prints the summary.
+
+The first stage runs lint, unit, simulation and integration tests side by side. The second runs everything that needs a
+lab, as a queue of groups (`tests.groups`). Both keep all cores busy, so the cost of a test is its CPU time, not its
+waiting time.
+
+Tests that need root run in their own PID and mount namespaces, so killing the check removes their servers. Lint, unit
+and simulation tests run without the capabilities to mount or to configure networks.
+"""
 
 from __future__ import annotations
 

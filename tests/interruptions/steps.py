@@ -2,6 +2,18 @@
 
 A step is a call through the SDK's gRPC transport, the first frame of each type on a stream, the start of a subprocess,
 or a change to a file. `install` patches the process for good, so only a forked child may call it.
+
+    step                        kill   kill-during        fail                lost-reply
+    writing call of the SDK     yes                       ServiceUnavailable  ServiceUnavailable
+    reading call of the SDK                               ServiceUnavailable
+    first frame on a stream     yes                       the stream breaks
+    subprocess                  yes    after its start    exit status 1       exit status 1
+    opening a file for writing  yes    after truncation   EIO
+    other change to a file      yes                       EIO
+    the command's exit          yes
+
+`kill` sends SIGKILL before the step. With `fail` the step has no effect, and with `lost-reply` it takes effect. Steps
+inside a server or a subprocess are not seen, and the loss of unsynced data in a power cut is not simulated.
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""The reference host: Debian 13 with systemd, cgroup v2, AppArmor, needrestart, Docker and ufw."""
+"""The reference host: Debian 13 with systemd, cgroup v2, AppArmor, needrestart, Docker and ufw.
+
+Its containerd is Debian's, repackaged as `containerd.io` so that it conflicts with Debian's package as Docker's does.
+Its only network is a test world, which also serves a Debian mirror and a Python index. These and the guest's disk are
+built from the real mirrors, and cached in `build/vm`.
+
+The CPU is emulated. A busy guest's clock counts instructions and falls behind, so that its timeouts do not depend on
+this machine's load. To save time, the release is installed in a chroot before the first boot, and pytest runs outside
+the guest.
+"""
 
 from tests.vm.guest import Machine
 

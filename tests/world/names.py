@@ -1,4 +1,14 @@
-"""The names, addresses and accounts of the test world. They exist only inside its two network namespaces."""
+"""The names, addresses and accounts of the test world. They exist only inside its two network namespaces.
+
+www.example.com        HTTP and HTTPS (`web`). The LAN, VPN, link-local and loopback hosts have the same pages.
+192.168.77.1           the default gateway and the LAN's DNS server
+acme.example.com       the workstation itself, where a test can start pebble
+proxy.corp.example     an HTTP proxy on port 3128
+registry-1.docker.io   library/nginx (really busybox's httpd), library/busybox, and acme/private, which needs a login
+ghcr.io, quay.io       acme/web, which is the same as nginx
+registry.k8s.io        acme/web, through a redirect to another registry
+registry.corp.example  acme/web, only through the proxy
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,10 @@
 """Create a world, run programs on its workstation, and remove it.
 
 All state is in one directory, so `World(directory)` attaches to a world that another process created.
+
+The workstation has its own /run and an overlay on /etc, and shares all other files and the process table with the
+machine. Its resolv.conf names a stub resolver, as with systemd-resolved, and it trusts only the world's CA.
+STEERSMAN_OFFLINE and inherited proxy and CA variables are unset.
 """
 
 from __future__ import annotations

@@ -2,6 +2,11 @@
 
 Each kind of change is made twice: after the application has run, and before its first start.
 The exit code is 1 if too few answers are right, or after any wrong cause, false alarm or fix that does not repair.
+
+Rollout status and real requests show whether a change did harm. The script then asks about the failing workload,
+Service or URL, and matches the first three lines of the answer, up to 300 characters each, against the change. The
+published score counts only the 20 of 56 held-out kinds that resemble none used in development. None of them changes a
+node.
 """
 
 from __future__ import annotations
