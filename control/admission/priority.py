@@ -17,11 +17,14 @@ PREEMPT: Final = "PreemptLowerPriority"
 
 
 def admit(request: Request, view: View) -> ApiError | None:
+    is_class = request.concerns("priorityclasses", "scheduling.k8s.io")
+    if is_class and request.operation == DELETE and request.name in SYSTEM_CLASSES:
+        return request.forbidden("this is a system priority class and cannot be deleted")
     if request.subresource or request.operation == DELETE:
         return None
     if request.concerns("pods") and request.operation == CREATE:
         return _pod(request, view)
-    if request.concerns("priorityclasses", "scheduling.k8s.io") and request.subject.get("globalDefault"):
+    if is_class and request.subject.get("globalDefault"):
         return _refuse_second_default(request, view)
     return None
 

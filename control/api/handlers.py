@@ -338,8 +338,8 @@ class Handlers:
         deletion.options.dry_run |= bool(dry_run)
         grace = options.get("gracePeriodSeconds")
         if grace is not None:
-            if type(grace) is not int or not 0 <= grace <= MAX_INT64:
-                raise bad_request("deleteOptions.gracePeriodSeconds must be a non-negative integer")
+            if type(grace) is not int or abs(grace) > MAX_INT64:
+                raise bad_request("deleteOptions.gracePeriodSeconds must be a 64-bit integer")
             deletion.grace_period_seconds = grace
         deletion.preconditions.uid = str(preconditions.get("uid") or "")
         resource_version = str(preconditions.get("resourceVersion") or "0")

@@ -69,6 +69,7 @@ CONTROLLERS: Final = (
     "auth.serviceaccounttokens:ServiceAccountTokenController",
     "workloads.statefulset:StatefulSetController",
     "storage.trash:TrashController",
+    "cleanup.deletedpods:DeletedPodController",
     "cleanup.ttlafterfinished:TTLAfterFinishedController",
     "storage.volumeattributesclasses:VolumeAttributesClassController",
 )

@@ -49,6 +49,7 @@ from control.registry import fields
 from control.registry.codec import copy, decode_stored, encode, parse, parse_value, text
 from control.registry.context import IGNORE, STRICT, WARN, Context
 from control.registry.custom import definitions
+from control.registry.deletion import Deletion, prepare_delete, should_delete_during_update
 from control.registry.kinds import (
     admissionpolicies,
     admissionregistration,
@@ -86,14 +87,7 @@ from control.registry.kinds.pods.lifecycle import bind
 from control.registry.merge import JSON, MERGE, STRATEGIC, apply_patch, three_way_apply
 from control.registry.resources import Column, Registry, Resource, spec_of
 from control.registry.scale import SCALES, from_scale, to_scale
-from control.registry.strategy import (
-    Deletion,
-    check_preconditions,
-    prepare_create,
-    prepare_delete,
-    prepare_update,
-    should_delete_during_update,
-)
+from control.registry.strategy import check_preconditions, prepare_create, prepare_update
 from control.registry.tables import table
 
 REGISTRY = Registry(

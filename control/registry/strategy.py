@@ -1,4 +1,4 @@
-"""The create, update and delete logic that all kinds share.
+"""The create and update logic that all kinds share.
 
 Kind-specific logic is in each `Resource`. The steps follow Kubernetes' order (registry/rest). A create sets the system
 fields, runs the kind's `prepare_for_create`, and validates. An update copies fields from the stored object, validates
@@ -6,18 +6,12 @@ the whole object, and then validates the change.
 
 Status and spec have different writers. A plain update therefore keeps the stored status. A status update changes only
 the status and, for most kinds, labels and annotations. `metadata.generation` counts changes of the spec.
-
-Deleting an object that has finalizers or a grace period only sets its deletionTimestamp. Any other object is removed at
-once (see `Deletion`). The update that removes the last finalizer must also remove the object: see
-`should_delete_during_update`.
 """
 
 from __future__ import annotations
 
-import datetime as dt
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, Final
 
 from control.registry import metadata, unsupported
@@ -25,37 +19,11 @@ from control.registry.codec import copy
 from control.registry.context import IGNORE, Context
 from control.registry.documents import copy_fields, overwrite
 from control.registry.fielderrors import ErrorList, TooManyErrors
-from control.registry.kinds.core import NAMESPACES
-from control.registry.kinds.pods.lifecycle import grace_period
 from control.registry.resources import Resource, spec_of
-from steersman.clock import parse_time, rfc3339
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request, conflict
 
-ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector acts on
-PROPAGATION: Final = {"Orphan": (ORPHAN,), "Foreground": (FOREGROUND,), "Background": ()}
-ORPHAN_WARNING: Final = (
-    "child pods are preserved by default when {plural} are deleted; set propagationPolicy=Background to remove them or set "
-    "propagationPolicy=Orphan to suppress this warning"
-)
 STALE: Final = "the object has been modified; please apply your changes to the latest version and try again"
-
-
-@dataclass(frozen=True, slots=True)
-class Deletion:
-    """The outcome of a delete request.
-
-    Attributes:
-        document: the object's final state if it is removed, otherwise the state to store.
-        remove: whether the object is removed at once.
-        reason: why the object cannot be removed yet, for the response and the log. Empty if it is removed.
-        warning: a warning for the client, or empty.
-    """
-
-    document: Document
-    remove: bool
-    reason: str = ""
-    warning: str = ""
 
 
 def prepare_create(resource: Resource, document: Document, context: Context) -> list[str]:
@@ -246,90 +214,3 @@ def check_preconditions(resource: Resource, old: Mapping[str, Any], *, uid: str 
         )
     if resource_version and resource_version != old.get("resourceVersion"):
         raise conflict(resource.plural, name, STALE, group=resource.group)
-
-
-def prepare_delete(
-    resource: Resource,
-    current: Mapping[str, Any],
-    context: Context,
-    *,
-    grace: int | None = None,
-    propagation: str = "",
-) -> Deletion:
-    """Decide whether to remove an object at once or to mark it as terminating.
-
-    `grace` is the requested grace period in seconds (None: the object's own setting). Only graceful kinds use it.
-    `propagation` is "Background", "Foreground" or "Orphan". If it is empty, the object's finalizers decide, and then
-    the kind's default.
-
-    Raises:
-        ApiError: 400, the propagation is unknown.
-    """
-    if propagation and propagation not in PROPAGATION:
-        raise bad_request(f"propagationPolicy {propagation!r} is unknown: use one of {', '.join(PROPAGATION)}")
-    document = copy(dict(current))
-    meta = document["metadata"]
-    seconds = _grace_seconds(resource, document, grace)
-    if resource.graceful and "deletionTimestamp" in meta and seconds == meta.get("deletionGracePeriodSeconds"):
-        # Already terminating with this grace period.
-        return Deletion(document, remove=False, reason=_deletion_blocker(resource, document, seconds))
-    resource.before_delete(document, context.timestamp)
-    warning = ""
-    if resource.propagation is None:
-        propagation = ""
-    elif not propagation and not {ORPHAN, FOREGROUND}.intersection(meta.get("finalizers", ())):
-        propagation = resource.propagation
-        warning = ORPHAN_WARNING.format(plural=resource.plural) if propagation == "Orphan" else ""
-    if propagation:
-        other_finalizers = [name for name in meta.get("finalizers", ()) if name not in (ORPHAN, FOREGROUND)]
-        meta["finalizers"] = [*other_finalizers, *PROPAGATION[propagation]]
-        if not meta["finalizers"]:
-            del meta["finalizers"]
-    reason = _deletion_blocker(resource, document, seconds)
-    if not reason:
-        return Deletion(document, remove=True, warning=warning)
-    _mark_terminating(resource, document, context, seconds)
-    return Deletion(document, remove=False, reason=reason, warning=warning)
-
-
-def _grace_seconds(resource: Resource, document: Document, requested: int | None) -> int:
-    if not resource.graceful:
-        return 0
-    meta = document["metadata"]
-    if "deletionTimestamp" in meta:  # a second request may only shorten the grace period
-        current_seconds = int(meta.get("deletionGracePeriodSeconds", 0))
-        return current_seconds if requested is None else min(current_seconds, grace_period(document, requested))
-    return grace_period(document, requested)
-
-
-def _deletion_blocker(resource: Resource, document: Document, seconds: int) -> str:
-    """Return why a deleted object cannot be removed yet, or "" if it can."""
-    if finalizers := document["metadata"].get("finalizers"):
-        return f"waiting for finalizers {', '.join(finalizers)}"
-    if resource is NAMESPACES and document.get("spec", {}).get("finalizers"):
-        return "waiting for the namespace's contents to be deleted"
-    if seconds:
-        return f"terminating within {seconds} s"
-    return ""
-
-
-def _mark_terminating(resource: Resource, document: Document, context: Context, seconds: int) -> None:
-    meta = document["metadata"]
-    deadline = context.now + dt.timedelta(seconds=seconds)
-    if "deletionTimestamp" not in meta:
-        meta["deletionTimestamp"] = rfc3339(deadline)
-        if "generation" in meta:
-            meta["generation"] += 1
-    elif parse_time(meta["deletionTimestamp"]) > deadline:
-        meta["deletionTimestamp"] = rfc3339(deadline)
-    meta["deletionGracePeriodSeconds"] = seconds
-    if resource is NAMESPACES:
-        document.setdefault("status", {})["phase"] = "Terminating"
-
-
-def should_delete_during_update(resource: Resource, document: Mapping[str, Any]) -> bool:
-    """Whether a terminating object has no finalizers or grace period left, and must be removed now."""
-    meta = document["metadata"]
-    return "deletionTimestamp" in meta and not _deletion_blocker(
-        resource, dict(document), int(meta.get("deletionGracePeriodSeconds", 0)) if resource.graceful else 0
-    )

@@ -35,13 +35,24 @@ STATUS_ANSWERED: Final = frozenset(("binding", "eviction"))  # a POST to these r
 # Kinds for which a completed deletion returns the last state, as in Kubernetes' registries (ReturnDeletedObject).
 RETURN_DELETED_OBJECT: Final = frozenset(
     (
+        "csidrivers.storage.k8s.io",
+        "csinodes.storage.k8s.io",
+        "deviceclasses.resource.k8s.io",
+        "devicetaintrules.resource.k8s.io",
+        "namespaces",
         "persistentvolumeclaims",
         "persistentvolumes",
         "pods",
         "podtemplates",
+        "resourceclaims.resource.k8s.io",
+        "resourceclaimtemplates.resource.k8s.io",
         "resourcequotas",
+        "resourceslices.resource.k8s.io",
         "serviceaccounts",
         "services",
+        "storageclasses.storage.k8s.io",
+        "volumeattachments.storage.k8s.io",
+        "volumeattributesclasses.storage.k8s.io",
     )
 )
 
@@ -142,7 +153,7 @@ class WriteHandlers:
         response = await self._call_leader("Delete", message, target, query, self._handlers.delete)
         if not message.options.dry_run:
             self._track_session(request, target, query, response)
-        if response.outcome == pb.WriteResponse.DELETED and target.resource.plural not in RETURN_DELETED_OBJECT:
+        if response.outcome == pb.WriteResponse.DELETED and target.resource.qualified not in RETURN_DELETED_OBJECT:
             details: dict[str, Any] = {"name": target.name, "kind": target.resource.plural}
             if target.resource.group:
                 details["group"] = target.resource.group
@@ -237,7 +248,7 @@ class WriteHandlers:
         if delete_options.dryRun:
             message.options.dry_run = write_options({"dryRun": delete_options.dryRun[0]}, "", "DeleteOptions").dry_run
         if delete_options.gracePeriodSeconds is not None:
-            if delete_options.gracePeriodSeconds > MAX_INT64:
+            if abs(delete_options.gracePeriodSeconds) > MAX_INT64:
                 raise bad_request(f"gracePeriodSeconds is too large: {delete_options.gracePeriodSeconds}")
             message.grace_period_seconds = delete_options.gracePeriodSeconds
         if delete_options.preconditions is not None:

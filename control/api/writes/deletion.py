@@ -3,16 +3,20 @@
 The registry decides (`prepare_delete`): an object with finalizers, a pod that an agent must stop first, or a kind with
 its own finalization is marked with deletionTimestamp, and the component that it waits for removes it later. Any other
 object is removed at once. Its addresses, ports and pod ranges are freed in the transaction that removes it.
+
+A pod that needs no grace period is first stored with its deletionTimestamp, and removed by a second write, because
+watchers expect both events. If the second write is lost, `control.controllers.cleanup.deletedpods` removes the pod.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from control import admission, registry
 from control.api import conversion
 from control.api.context import ApiContext, cause_of
-from control.api.messages import object_of, object_of_kv
+from control.api.messages import object_of, object_of_kv, uid_of
 from control.api.reads.objects import check_namespace
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
@@ -48,6 +52,8 @@ class Deletion(Write):
         self._webhook_responses: dict[bytes, Any] = {}  # reused if the deletion is planned again
         self._authorized = authorized
         self._resource = context.resource(request.type)
+        self._marked: pb.WriteResponse | None = None  # the state that the first of two writes has stored
+        self._skips_marking = False
 
     def keys(self) -> Keys:
         namespace = self._request.namespace
@@ -77,11 +83,11 @@ class Deletion(Write):
 
     async def plan(self) -> Plan:
         context, request, resource = self._context, self._request, self._resource
+        if self._marked is not None:
+            return await self._plan_removal(self._marked)
         if not request.name:
             raise bad_request(f"specify the name of the {resource.singular} to delete")
         check_namespace(resource, request.namespace)
-        if request.HasField("grace_period_seconds") and request.grace_period_seconds < 0:
-            raise bad_request(f"grace_period_seconds must not be negative: {request.grace_period_seconds}")
         if not self._authorized:
             context.require(self._caller, self._verb, resource, request.namespace, request.name)
         current = await context.store.get(resource.key(request.namespace, request.name))
@@ -114,23 +120,60 @@ class Deletion(Write):
                 current.key, conversion.encoded(deletion.document), current.create_revision, current.mod_revision
             )
             served = registry.encode(await conversion.document_of(resource, final_state))
-        ops: tuple[Op, ...]
-        if deletion.remove:
-            remove = Delete(current.key, expect=current.mod_revision, value=value, splice=splice)
-            ops = (
-                remove,
-                *self._allocator.on_delete(resource, old),
-                *QuotaAccounting(context).ops(resource, old, None),
-            )
-        else:
-            ops = (Put(current.key, value, splice, expect=current.mod_revision),)
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
             revision = committed.revision if committed is not None else current.mod_revision
-            text, offset = served
-            message = object_of(resource, current.key, b"%b%d%b" % (text[:offset], revision, text[offset:]), revision)
-            return pb.WriteResponse(object=message, outcome=outcome, warnings=warnings)
+            return self._response(current.key, served, revision, outcome, warnings)
+
+        def after_marking(committed: Committed | None) -> pb.WriteResponse:
+            response = answer(committed)
+            if committed is None:
+                self._skips_marking = True
+            else:
+                self._marked = response
+            return response
 
         if request.options.dry_run:
             return Plan((), answer)
-        return Plan((*ops, *extra_ops), answer, cause_of(request.options, self._caller))
+        cause = cause_of(request.options, self._caller)
+        put = Put(current.key, value, splice, expect=current.mod_revision)
+        if not deletion.remove:
+            return Plan((put, *extra_ops), answer, cause)
+        if resource.graceful and "deletionTimestamp" not in old["metadata"] and not self._skips_marking:
+            return Plan((put, *extra_ops), after_marking, cause, is_first_step=True)
+        return Plan((*self._removal(current, old, (value, splice)), *extra_ops), answer, cause)
+
+    async def _plan_removal(self, marked: pb.WriteResponse) -> Plan:
+        """Plan the removal of the pod that this request has marked, unless someone else has removed it since."""
+        current = await self._context.store.get(self._resource.key(self._request.namespace, self._request.name))
+        if current is None or uid_of(current.value) != marked.object.uid:
+            return Plan((), lambda _: marked)
+        pod = registry.decode_stored(current.value)
+        final_state = registry.encode(pod)
+
+        def answer(committed: Committed | None) -> pb.WriteResponse:
+            assert committed is not None
+            return self._response(current.key, final_state, committed.revision, marked.outcome, marked.warnings)
+
+        return Plan(self._removal(current, pod, final_state), answer, cause_of(self._request.options, self._caller))
+
+    def _removal(self, current: KeyValue, old: dict[str, Any], final_state: conversion.Spliced) -> tuple[Op, ...]:
+        """Return the operations that remove an object, and free its addresses and quota."""
+        value, splice = final_state
+        return (
+            Delete(current.key, expect=current.mod_revision, value=value, splice=splice),
+            *self._allocator.on_delete(self._resource, old),
+            *QuotaAccounting(self._context).ops(self._resource, old, None),
+        )
+
+    def _response(
+        self,
+        key: str,
+        served: conversion.Spliced,
+        revision: int,
+        outcome: pb.WriteResponse.Outcome.ValueType,
+        warnings: Iterable[str],
+    ) -> pb.WriteResponse:
+        text, offset = served
+        message = object_of(self._resource, key, b"%b%d%b" % (text[:offset], revision, text[offset:]), revision)
+        return pb.WriteResponse(object=message, outcome=outcome, warnings=warnings)

@@ -73,12 +73,15 @@ class Plan(msgspec.Struct, frozen=True):
         answer: Builds the response. Its argument is None if nothing was committed.
         cause: The author of the write, and the revision that the author had seen.
         release: Frees the in-memory reservations of the plan. It is called whether or not the commit succeeds.
+        is_first_step: Whether the write must be planned again after this plan, which only prepares it. `answer` then
+            tells the write that the step is over, and its response is not used. A full store skips the step.
     """
 
     ops: tuple[Op, ...]
     answer: Callable[[Committed | None], pb.WriteResponse]
     cause: Cause = Cause()
     release: Callable[[], None] = _release_nothing
+    is_first_step: bool = False
 
 
 class Keys(NamedTuple):
@@ -251,7 +254,11 @@ class _Run:
             results = [from_store(error)] * len(plans)
         to_replan: list[int] = []
         for (position, plan), result in zip(plans, results, strict=True):
-            if isinstance(result, Committed):
+            if plan.is_first_step and (isinstance(result, Committed) or _is_store_full(result)):
+                plan.answer(result if isinstance(result, Committed) else None)
+                self._confirmed.discard(position)
+                to_replan.append(position)
+            elif isinstance(result, Committed):
                 self.outcomes[position] = plan.answer(result)
             elif isinstance(result, ApiError):
                 self.outcomes[position] = result
@@ -315,6 +322,10 @@ class _Run:
         if isinstance(first, Delete) and current is None:
             return Committed(store.revision, ())
         return from_store(error)
+
+
+def _is_store_full(result: TxnResult | ApiError) -> bool:
+    return isinstance(result, ApiError) and result.reason == "InsufficientStorage"
 
 
 def _stored_value(op: Put, revision: int) -> bytes:

@@ -33,7 +33,7 @@ from control.insight.undo.timeline import (
 from control.insight.why.story import is_person
 from control.insight.why.view import View
 from control.registry import copy
-from control.registry.strategy import FOREGROUND, ORPHAN
+from control.registry.deletion import FOREGROUND, ORPHAN
 from steersman.document import Document
 from steersman.undoing import Step
 from steersman_common.savedobjects import first_version

@@ -169,7 +169,6 @@ async def test_bad_patches(api, format, patch, subresource):  # noqa: A002
         (pb.ListRequest(type=pb.Type(kind="Pod"), label_selector="a in b"), 400),
         (pb.ListRequest(type=pb.Type(kind="Pod"), field_selector="spec.wrong=1"), 400),
         (pb.DeleteRequest(type=pb.Type(kind="Pod"), namespace="default"), 400),
-        (pb.DeleteRequest(type=pb.Type(kind="Pod"), namespace="default", name="a", grace_period_seconds=-1), 400),
         (pb.CreateRequest(subresource="nonsense", name="a"), 404),
         (pb.CreateRequest(subresource="binding", object=pb.Object(json=b"{}")), 400),
         (pb.CreateRequest(subresource="eviction", object=pb.Object(json=b'{"metadata":7}')), 400),

@@ -180,10 +180,22 @@ def test_a_second_deletion_may_only_hurry(client: Any, pod: Any) -> None:
     first = prepare_delete(PODS, bound(client, pod), client.context).document
     later = Context(client.now + dt.timedelta(seconds=5))
     assert prepare_delete(PODS, first, later, grace=100).document["metadata"] == first["metadata"]
-    hurried = prepare_delete(PODS, first, later, grace=2).document["metadata"]
-    assert (hurried["deletionTimestamp"], hurried["deletionGracePeriodSeconds"]) == ("2026-03-01T12:00:07Z", 2)
+    hurried = prepare_delete(PODS, first, later, grace=7).document["metadata"]
+    assert (hurried["deletionTimestamp"], hurried["deletionGracePeriodSeconds"]) == ("2026-03-01T12:00:07Z", 7)
     assert hurried["generation"] == 2  # counted once
     assert prepare_delete(PODS, first, later, grace=0).remove
+
+
+def test_a_shortened_grace_period_that_has_already_passed_becomes_one_second(client: Any, pod: Any) -> None:
+    first = prepare_delete(PODS, bound(client, pod), client.context).document
+    later = Context(client.now + dt.timedelta(seconds=5))
+    hurried = prepare_delete(PODS, first, later, grace=2).document["metadata"]
+    assert (hurried["deletionTimestamp"], hurried["deletionGracePeriodSeconds"]) == ("2026-03-01T12:00:05Z", 1)
+
+
+def test_a_pod_that_only_waits_for_finalizers_takes_a_new_propagation(client: Any, pod: Any) -> None:
+    first = prepare_delete(PODS, client.create(pod), client.context, propagation="Foreground").document
+    assert prepare_delete(PODS, first, client.context, propagation="Background").remove
 
 
 def test_a_pod_that_runs_nowhere_goes_at_once(client: Any, pod: Any) -> None:

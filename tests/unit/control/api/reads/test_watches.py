@@ -45,9 +45,9 @@ async def test_a_watch_begins_with_the_present_state_and_goes_on(api):
         assert (await watch.next())[0] == [("MODIFIED", "b")]
         await api.client.delete("pods", "b")
         events, response = await watch.next()
-        assert events == [("DELETED", "b")]
-        assert response.events[0].object.revision == api.store.revision
-        assert f'"resourceVersion":"{api.store.revision}"'.encode() in response.events[0].object.json
+        assert events == [("MODIFIED", "b"), ("DELETED", "b")]
+        assert response.events[1].object.revision == api.store.revision
+        assert f'"resourceVersion":"{api.store.revision}"'.encode() in response.events[1].object.json
 
 
 async def test_a_watch_that_begins_with_much_lets_others_have_their_turn(api, monkeypatch):
@@ -121,9 +121,9 @@ async def test_a_watch_from_a_revision_misses_nothing_after_it(api):
     watch = Watch(api, revision=start)
     seen = []
     async with aclosing(watch.stream):
-        while len(seen) < 3:
+        while len(seen) < 4:
             seen += (await watch.next())[0]
-    assert seen == [("ADDED", "a"), ("DELETED", "a"), ("ADDED", "b")]
+    assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a"), ("ADDED", "b")]
 
 
 async def test_events_carry_their_cause(api):

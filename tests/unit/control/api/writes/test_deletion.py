@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from control.store.interface import Put, StoreFullError
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
 
@@ -98,3 +99,72 @@ async def test_a_namespace_is_terminating_until_it_is_finalized(api):
     await api.client.update(document, subresource="finalize")
     with pytest.raises(ApiError, match="not found"):
         await api.client.get("namespaces", "going", "")
+
+
+async def test_a_pod_is_stored_with_its_deletion_time_before_it_is_removed(api):
+    await api.pod("a")
+    await api.client.delete("pods", "a")
+    marked = await api.store.get("/core/pods/default/a", api.store.revision - 1)
+    metadata = msgspec.json.decode(marked.value)["metadata"]
+    assert (metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"]) == ("2026-01-01T00:00:00Z", 0)
+    assert await api.keys("/core/pods/") == []
+
+
+async def test_a_revision_precondition_holds_for_both_steps_of_a_pod_deletion(api):
+    pod = await api.pod("a")
+    deleted = await api.client.delete("pods", "a", revision=int(pod["metadata"]["resourceVersion"]))
+    assert deleted.outcome == "DELETED"
+
+
+async def test_a_forced_deletion_of_a_terminating_pod_takes_one_write(api):
+    await api.pod("a", "node-1")
+    await api.client.delete("pods", "a")
+    before = api.store.revision
+    deleted = await api.client.delete("pods", "a", grace=0)
+    assert deleted.document["metadata"]["deletionGracePeriodSeconds"] == 0
+    assert api.store.revision == before + 1
+
+
+async def test_a_full_store_still_removes_a_pod(api, monkeypatch):
+    await api.pod("a")
+    commit = api.store.commit
+
+    async def refuse_puts(txns):
+        if any(isinstance(op, Put) for txn in txns for op in txn.ops):
+            raise StoreFullError("no room")
+        return await commit(txns)
+
+    monkeypatch.setattr(api.store, "commit", refuse_puts)
+    deleted = await api.client.delete("pods", "a")
+    assert "deletionTimestamp" in deleted.document["metadata"]
+    assert await api.keys("/core/pods/") == []
+
+
+async def test_the_second_step_spares_a_new_pod_of_the_same_name(api, monkeypatch):
+    await api.pod("a")
+    commit = api.store.commit
+
+    async def replace_pod_after(txns):
+        results = await commit(txns)
+        monkeypatch.setattr(api.store, "commit", commit)
+        await api.client.delete("pods", "a")
+        await api.pod("a")
+        return results
+
+    monkeypatch.setattr(api.store, "commit", replace_pod_after)
+    assert (await api.client.delete("pods", "a")).outcome == "DELETED"
+    assert await api.keys("/core/pods/") == ["default/a"]
+
+
+async def test_a_negative_grace_period_means_one_second(api):
+    await api.pod("a", "node-1")
+    deleting = await api.client.delete("pods", "a", grace=-1)
+    assert deleting.document["metadata"]["deletionGracePeriodSeconds"] == 1
+
+
+async def test_a_system_priority_class_cannot_be_deleted(api):
+    name = "system-node-critical"
+    header = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"}
+    await api.client.create({**header, "metadata": {"name": name}, "value": 2_000_001_000})
+    with pytest.raises(ApiError, match="system priority class and cannot be deleted"):
+        await api.client.delete("priorityclasses", name, "")

@@ -1,0 +1,64 @@
+"""Removes pods whose deletion was interrupted.
+
+The API deletes a pod without a grace period in two writes (`control.api.writes.deletion`). If the leader fails or the
+request is cancelled between them, the pod stays marked, although it has nothing to wait for.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.views.kinds import Pod
+from steersman._reconciliation.intents import NOTHING, Delete, Failure, Result
+from steersman._wallclock import Alarm, elapsed_s
+
+NAME = "deleted-pod-controller"
+WAIT_S = 2.0  # time for the request to remove the pod itself; timestamps have whole seconds
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The pod that may have been left behind."""
+
+    pod: Pod
+    steady_s: float = 0.0  # the age to assume if it was deleted in the future
+
+
+def _awaits_removal(pod: Pod) -> bool:
+    return pod.deleting and not pod.metadata.deletion_grace_period_seconds and not pod.metadata.finalizers
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Remove a deleted pod that has neither a grace period nor finalizers."""
+    pod = view.pod
+    if not _awaits_removal(pod):
+        return NOTHING
+    remaining_s = WAIT_S - elapsed_s(pod.metadata.deletion_timestamp or "", now, view.steady_s)
+    if remaining_s > 0:
+        return Result(requeue_after=remaining_s)
+    reason = f"remove pod {pod.name}: its deletion was interrupted"
+    return Result((Delete(Pod, pod.name, pod.namespace, pod.uid, grace=0),), None, (reason,))
+
+
+class DeletedPodController(Controller[NamespacedName, View]):
+    """Reconciles a pod when it is marked for immediate removal."""
+
+    name = NAME
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._pods = context.cache(Pod)
+        self._alarm = Alarm(context.clock)
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(_old: Pod | None, new: Pod | None) -> None:
+            if new is not None and _awaits_removal(new):
+                enqueue((new.namespace, new.name), new.metadata.revision)
+
+        self._pods.subscribe(changed)
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+        pod = self._pods.get(*key)
+        return View(pod, self._alarm.steady_s()) if pod is not None else None
