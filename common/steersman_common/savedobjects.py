@@ -28,6 +28,7 @@ BINDING_ANNOTATIONS: Final = (
     local.SELECTED_NODE,
 )
 FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
+RESTORE_MANAGER: Final = "steer-restore"  # the field manager of a restore's writes
 JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
 
 

@@ -44,21 +44,19 @@ def format_value(value: Any) -> str:
     return text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"
 
 
+class StricterCause(Cause):
+    """A violation of a rule that a released version did not have."""
+
+
 class TooManyErrors(Exception):  # noqa: N818
     """Ends a validation that has found more errors than a response names."""
 
 
 class ErrorList:
-    """Collects field errors as `Cause`s. With `stops`, adding more than CAUSE_LIMIT raises TooManyErrors.
-
-    Attributes:
-        causes: all errors.
-        newly_refused: those of `causes` that a released version accepted: see `stricter`.
-    """
+    """Collects field errors as `Cause`s. With `stops`, adding more than CAUSE_LIMIT raises TooManyErrors."""
 
     def __init__(self, *, stops: bool = False) -> None:
         self.causes: list[Cause] = []
-        self.newly_refused: list[Cause] = []
         self._stops = stops
 
     def __bool__(self) -> bool:
@@ -68,13 +66,19 @@ class ErrorList:
     def stricter(self) -> Iterator[None]:
         """Mark the errors of this block as coming from rules that a released version did not have.
 
-        A cluster can hold objects that break such a rule.
+        A cluster can hold objects that break such a rule: see `control.api.writes.restorations`.
         """
         first = len(self.causes)
         try:
             yield
         finally:
-            self.newly_refused += self.causes[first:]
+            added = self.causes[first:]
+            self.causes[first:] = [StricterCause(cause.reason, cause.message, cause.field) for cause in added]
+
+    @property
+    def newly_refused(self) -> list[Cause]:
+        """The errors that come from `stricter` rules."""
+        return [cause for cause in self.causes if isinstance(cause, StricterCause)]
 
     def _add(self, reason: str, title: str, path: str, detail: str) -> None:
         message = f"{title}: {detail[:DETAIL_LIMIT]}" if detail else title

@@ -2,7 +2,7 @@
 
 Dependents are created before their owners, so that an operator finds its Secrets instead of generating new ones. Owner
 references can therefore only be added in a second pass. Between the passes, an object's fields belong to
-`FIELD_MANAGER`. That is how a repeated restore tells its own unfinished objects from those that it must not change.
+`RESTORE_MANAGER`. That is how a repeated restore tells its own unfinished objects from those that it must not change.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import recovery
 from steersman_common import savedobjects as objects
 from steersman_common.notfound import ignoring, or_none
+from steersman_common.savedobjects import RESTORE_MANAGER
 
-FIELD_MANAGER: Final = "steer-restore"
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
 
 
@@ -28,7 +28,7 @@ class ObjectWriter:
     """Writes saved objects, whose metadata names the namespace to write to. Raises ApiError, BackupError, VolumeError."""
 
     def __init__(self, client: AsyncClient, warn: Callable[[str], None]) -> None:
-        self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER, lossless=False)
+        self._client = AsyncClient(client.transport, field_manager=RESTORE_MANAGER, lossless=False)
         self._warn = warn
         self._unfinished_uids: set[str] = set()
 
@@ -97,7 +97,7 @@ class ObjectWriter:
         ):
             current = await self._patch(current, objects.first_version(saved))
             self._unfinished_uids.add(current["metadata"]["uid"])
-        if not (created or FIELD_MANAGER in _managers(current)):
+        if not (created or RESTORE_MANAGER in _managers(current)):
             return False
         if objects.is_finished_job(saved) and not objects.is_finished_job(current):
             name = objects.display_name(saved)
@@ -163,7 +163,7 @@ class ObjectWriter:
         if references != current["metadata"].get("ownerReferences", []):
             current = await self._set_metadata(current, ownerReferences=references)
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
-        entries = [entry for entry in entries if entry.get("manager") != FIELD_MANAGER]
+        entries = [entry for entry in entries if entry.get("manager") != RESTORE_MANAGER]
         await self._set_metadata(current, managedFields=entries or [{}])
         self._unfinished_uids.discard(current["metadata"]["uid"])
 
@@ -171,7 +171,7 @@ class ObjectWriter:
         if current["metadata"]["uid"] in self._unfinished_uids:
             return True
         if managers := _managers(current):
-            return FIELD_MANAGER in managers
+            return RESTORE_MANAGER in managers
         # An object that was created empty has no manager, even after someone has filled it.
         return _content(current) == _content(objects.first_version(saved))
 

@@ -26,7 +26,7 @@ from control.api.audit import annotate
 from control.api.context import ApiContext, DynamicAdmission, cause_of, mode_of
 from control.api.messages import describe, object_of, object_of_kv, uid_of, without_revision
 from control.api.reads.objects import unknown_subresource
-from control.api.writes import builtin_definitions
+from control.api.writes import builtin_definitions, restorations
 from control.api.writes.allocation import ALLOCATING_RESOURCES, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
@@ -68,6 +68,7 @@ class Change(Write):
         self._cause = cause_of(options, caller)
         self._managed_fields = ManagedFields(context, options, caller)
         self._dry_run = options.dry_run
+        self._restores = restorations.is_restoration(options, caller)
         self._quota = QuotaAccounting(context)
         self._webhook_responses: dict[bytes, Any] = {}  # webhook responses, reused if the write is planned again
 
@@ -107,7 +108,10 @@ class Change(Write):
         allocates = resource.qualified in ALLOCATING_RESOURCES
         if allocates:
             self._allocator.check_requested(resource, document)
-        warnings += registry.prepare_create(resource, document, facts)
+        try:
+            warnings += registry.prepare_create(resource, document, facts)
+        except ApiError as error:
+            warnings += await self._excuse(error, resource, document, None)
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._webhook_responses)
@@ -188,7 +192,10 @@ class Change(Write):
         elif webhooks is not None:
             document, entries = await self._mutate(webhooks, request, view, entries)
         context.require_grant(self._caller, resource, document, old, subresource)
-        warnings += registry.prepare_update(resource, document, old, facts, subresource=subresource)
+        try:
+            warnings += registry.prepare_update(resource, document, old, facts, subresource=subresource)
+        except ApiError as error:
+            warnings += await self._excuse(error, resource, document, old)
         if is_scale:
             request.document = registry.to_scale(resource, document)
         _validate(request, view)
@@ -280,6 +287,14 @@ class Change(Write):
 
     def _check_admitted(self) -> None:
         """Refuse a new object for a reason that Kubernetes checks only after admission."""
+
+    async def _excuse(self, error: ApiError, resource: Resource, document: Document, old: Document | None) -> list[str]:
+        """Return a validation's errors as warnings if the write only brings back an earlier state, or else raise them."""
+        if not restorations.breaks_only_stricter_rules(error):
+            raise error
+        if not self._restores and not await restorations.is_rollback(self._context.store, resource, document, old):
+            raise error
+        return restorations.warnings(error)
 
     async def _mutate(
         self, webhooks: DynamicAdmission, request: admission.Request, view: admission.View, entries: list[Entry]
