@@ -92,9 +92,9 @@ class Connection(asyncio.Protocol):
         self._transport.close()
 
 
-def request_of(method: str, path: str, body: bytes = b"") -> bytes:
+def request_of(method: str, path: str, body: bytes = b"", content_type: str = "application/json") -> bytes:
     """Encode an HTTP/1.1 request as a Go client would."""
-    kind = "Content-Type: application/json\r\n" if body else ""
+    kind = f"Content-Type: {content_type}\r\n" if body else ""
     head = (
         f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench/v1\r\n"
         f"Content-Length: {len(body)}\r\nAccept: application/json\r\n{kind}\r\n"

@@ -12,6 +12,7 @@ ROWS = (
     network.DNS,
     workloads.PULL,
     api.HELM,
+    api.REAPPLY,
     api.CONTROLLER,
     api.REQUESTS,
     network.SERVICE_CONNECTIONS,

@@ -1,9 +1,10 @@
-"""Benchmarks API requests from a minimal client, from Helm, and from a starting controller."""
+"""Benchmarks API requests from a minimal client, from Helm, from a GitOps tool and from a starting controller."""
 
 from __future__ import annotations
 
 import asyncio
 import json
+import time
 from contextlib import AsyncExitStack
 from functools import partial
 from statistics import median
@@ -14,13 +15,14 @@ import uvloop
 
 from bench.harness import CLOCK, timed
 from bench.peers import images
-from bench.peers.host import TIMEOUT_S, run
+from bench.peers.host import TIMEOUT_S, BenchError, run
 from bench.peers.rows.row import Measure, Row, Size
 from bench.peers.systems.kubernetes import BURST, QPS
 from bench.peers.systems.kubernetes_api import KubernetesApi, deployment, service
 from bench.peers.systems.system import VALUE, System
-from bench.servers import CONNECTIONS, run_load
+from bench.servers import CONNECTIONS, request_of, run_load
 
+MANAGED_FIELDS_TICK_S: Final = 2.0  # managedFields count time in seconds, which hides a needless write at first
 WATCHED: Final = {
     "api/v1": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
     "resourcequotas secrets serviceaccounts services",
@@ -82,6 +84,44 @@ def _helm(system: KubernetesApi, size: Size) -> tuple[float, ...]:
     return (median(durations),)
 
 
+def _collection(document: dict[str, Any], namespace: str) -> str:
+    group = "api" if document["apiVersion"] == "v1" else "apis"
+    return f"/{group}/{document['apiVersion']}/namespaces/{namespace}/{document['kind'].lower()}s"
+
+
+def _reapply(system: KubernetesApi, size: Size) -> tuple[float, ...]:
+    """Apply unchanged objects again with server-side apply, as a GitOps tool does at each sync."""
+    run(*system.kubectl, "create", "namespace", "gitops")
+    objects = _application(size.applied_objects)
+    collections = {_collection(document, "gitops") for document in objects}
+
+    def request(number: int) -> bytes:
+        document = objects[number]
+        path = f"{_collection(document, 'gitops')}/{document['metadata']['name']}?fieldManager=gitops&force=true"
+        return request_of("PATCH", path, json.dumps(document).encode(), "application/apply-patch+yaml")
+
+    def apply_all_s(status: int) -> float:
+        rate, _ = uvloop.run(run_load(system, len(objects), request, status))
+        return len(objects) / rate
+
+    def deployments_are_available() -> bool:
+        deployments = system.get("/apis/apps/v1/namespaces/gitops/deployments")["items"]
+        return all("NewReplicaSetAvailable" in json.dumps(item["status"]) for item in deployments)
+
+    def versions() -> set[tuple[str, str]]:
+        items = [item for collection in collections for item in system.get(collection)["items"]]
+        return {(item["metadata"]["uid"], item["metadata"]["resourceVersion"]) for item in items}
+
+    apply_all_s(201)
+    system.host.wait_for(deployments_are_available, "the controllers have finished")
+    time.sleep(MANAGED_FIELDS_TICK_S)
+    before = versions()
+    duration_s = median(apply_all_s(200) for _ in range(3 * size.rounds))
+    if written := versions() - before:
+        raise BenchError(f"applying unchanged objects wrote {len(written)} of them")
+    return (duration_s,)
+
+
 async def _start_controller_s(system: KubernetesApi) -> float:
     """List and then watch every kind at once, as informers do. Like client-go, it uses HTTP/2 if the server does."""
     async with (
@@ -112,6 +152,7 @@ REQUESTS = Row(
     (Measure(f"creates, {CONNECTIONS} connections", "/s", 3), Measure(f"gets, {CONNECTIONS} connections", "/s", 4)),
 )
 HELM = Row("helm", _helm, (Measure("helm install of {chart_objects} objects", "s"),), "kubernetes-api", "helm")
+REAPPLY = Row("reapply", _reapply, (Measure("apply {applied_objects} unchanged objects", "s", 2),), "kubernetes-api")
 CONTROLLER = Row(
     "controller", _controller, (Measure(f"list and watch {len(WATCHED_PATHS)} kinds", "s"),), "kubernetes-api"
 )
