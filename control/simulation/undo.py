@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -21,14 +21,18 @@ from control.store.interface import Delete, KeyValue, Txn
 
 QUIET_S: Final = 20.0  # the cleanup controllers react at once, and poll every few seconds
 MAX_DEPTH: Final = 16  # the longest ownership chain of objects with finalizers
+# Key prefixes of the dependents that an owner's controller creates again.
+RECREATED_BY_OWNER: Final = ("/core/pods/", "/apps/replicasets/", "/apps/controllerrevisions/", "/discovery.k8s.io/")
 
 
 async def forecast_undo(cluster: SimulatedCluster, caller: Caller, plan: Sequence[Inverse]) -> UndoForecast:
     """Start a cluster that holds a copy of the state, and carry out the plan in it."""
-    revision, copied = cluster.store.revision, cluster.state()
+    revision = cluster.store.revision
+    real_state = cluster.state()
     await cluster.start()
     await cluster.settle(QUIET_S)
-    before = cluster.state()
+    before_undo = cluster.state()  # the controllers have finished the work that was pending in the real cluster
+    errors = _still_cascading(plan, real_state, before_undo)
 
     async def replan() -> list[Inverse]:
         return [_at_current_version(entry, cluster.store.peek(entry.key)) for entry in plan]
@@ -36,17 +40,24 @@ async def forecast_undo(cluster: SimulatedCluster, caller: Caller, plan: Sequenc
     writer = UndoWriter(revision, await replan(), partial(cluster.handlers.batch, caller=caller), replan)
     await writer.run(keep_going=True)
     await cluster.settle(QUIET_S)
-    terminating = _stuck(before, cluster.state())
+    terminating = _stuck(before_undo, cluster.state())
+    await _finish_deletions(cluster, before_undo)
+    removed = _removed(before_undo, cluster.state())
+    return UndoForecast(revision, errors | writer.errors, removed, terminating)
+
+
+async def _finish_deletions(cluster: SimulatedCluster, before_undo: State) -> None:
+    """Remove the objects that wait for a finalizer, so that the deletion spreads to their dependents.
+
+    Operators and unreachable nodes are not simulated. This assumes that they finish their work.
+    """
     for _ in range(MAX_DEPTH):
-        # Operators and unreachable nodes are not simulated. Assume that they finish, which lets the deletion spread.
-        stuck = _stuck(before, cluster.state())
+        stuck = _stuck(before_undo, cluster.state())
         if not stuck:
-            break
+            return
         contents = [key for key in stuck if not key.startswith((NAMESPACES, DEFINITIONS.prefix))]
         await cluster.store.commit([Txn((Delete(key),)) for key in contents or stuck])
         await cluster.settle(QUIET_S)
-    errors = _still_cascading(plan, copied, before) | writer.errors
-    return UndoForecast(revision, errors, _removed(before, cluster.state()), terminating)
 
 
 def _at_current_version(entry: Inverse, current: KeyValue | None) -> Inverse:
@@ -62,8 +73,13 @@ def _is_terminating(kv: KeyValue) -> bool:
 
 
 def _removed(before: State, after: State) -> list[str]:
-    gone = (kv for key, kv in before.items() if key not in after or after[key].create_revision != kv.create_revision)
-    return [kv.key for kv in gone if not _is_terminating(kv)]
+    """Return the objects that are gone or were replaced, except those that were already terminating."""
+    removed = []
+    for key, kv in before.items():
+        still_exists = key in after and after[key].create_revision == kv.create_revision
+        if not still_exists and not _is_terminating(kv):
+            removed.append(key)
+    return removed
 
 
 def _stuck(before: State, after: State) -> list[str]:
@@ -73,13 +89,15 @@ def _stuck(before: State, after: State) -> list[str]:
     return [key for key in terminating if key in new or NAMESPACES + key.split("/")[-2] in new]
 
 
-def _still_cascading(plan: Sequence[Inverse], copied: State, settled: State) -> dict[str, str]:
-    """Errors for the deleted owners whose dependents the garbage collector has yet to delete."""
-    recreated: Mapping[str, str] = {entry.uid: entry.key for entry in plan if entry.step.action == "create"}
-    return {
-        recreated[owner["uid"]]: "its dependents are still being deleted: try again when they are gone"
-        for key in _removed(copied, settled)
-        if not key.startswith(("/core/pods/", "/apps/replicasets/", "/apps/controllerrevisions/", "/discovery.k8s.io/"))
-        for owner in owners_of(registry.decode_stored(copied[key].value))
-        if owner["uid"] in recreated
-    }
+def _still_cascading(plan: Sequence[Inverse], real_state: State, settled: State) -> dict[str, str]:
+    """Return errors for the deleted owners whose dependents the garbage collector has yet to delete."""
+    keys_to_recreate = {entry.uid: entry.key for entry in plan if entry.step.action == "create"}
+    errors = {}
+    for key in _removed(real_state, settled):
+        if key.startswith(RECREATED_BY_OWNER):
+            continue
+        dependent = registry.decode_stored(real_state[key].value)
+        for owner in owners_of(dependent):
+            if owner_key := keys_to_recreate.get(owner["uid"]):
+                errors[owner_key] = "its dependents are still being deleted: try again when they are gone"
+    return errors

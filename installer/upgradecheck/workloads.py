@@ -6,7 +6,7 @@ import ast
 import copy
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from control.registry.kinds.pods import lifecycle
@@ -14,6 +14,7 @@ from installer.upgradecheck.state import Affected, Cluster, label
 from node.pods import admission, storage
 from steersman.document import Document
 from steersman.types import KubeObject, Pod
+from steersman.types.core import Container
 from steersman_cli.compose.convert import PROJECT
 from steersman_common.podresources import sidecars
 
@@ -23,12 +24,12 @@ KINDS: Final = (
 )
 CEL_KINDS: Final = (
     "customresourcedefinitions.apiextensions.k8s.io",
-    *(
-        f"{action}{kind}.admissionregistration.k8s.io"
-        for action in ("validating", "mutating")
-        for kind in ("admissionpolicies", "webhookconfigurations")
-    ),
+    "validatingadmissionpolicies.admissionregistration.k8s.io",
+    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    "mutatingadmissionpolicies.admissionregistration.k8s.io",
+    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
 )
+PROBES_AND_HOOKS: Final = ("livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop")
 CEL_FIELDS: Final = ("expression", "messageExpression", "valueExpression", "rule")
 VARIABLE_TEST: Final = re.compile(r"\bhas\(\s*variables\.\w+\s*\)|\bvariables\s*[.\[]\?")
 COLLECTION_TYPE: Final = re.compile(r"(?<![.\w])(list|map)\b|\)\s*[=!]=\s*type\(")
@@ -68,20 +69,35 @@ def workloads(cluster: Cluster) -> Iterator[Workload]:
 
     A pod counts towards its top-level owner, which is at most two levels up, as in Pod, ReplicaSet, Deployment.
     """
-    documents = {item["metadata"]["uid"]: item for kind in KINDS for item in cluster.all(kind.partition(".")[0])}
+    documents = {document["metadata"]["uid"]: document for document in _documents_of(cluster, KINDS)}
     objects = {uid: KubeObject.from_dict(document) for uid, document in documents.items()}
-    controllers = {uid: obj.metadata.controller for uid, obj in objects.items()}
-    owners = {uid: owner.uid for uid, owner in controllers.items() if owner and owner.uid in objects}
+    owners = {}
+    for uid, obj in objects.items():
+        controller = obj.metadata.controller
+        if controller and controller.uid in objects:
+            owners[uid] = controller.uid
     nodes = defaultdict(set)
     for pod in running_pods(cluster):
         parent = owners.get(pod.uid, pod.uid)
-        nodes[owners.get(parent, parent)].add(pod.spec.node_name)
+        top_level = owners.get(parent, parent)
+        nodes[top_level].add(pod.spec.node_name)
     for uid, document in documents.items():
         if uid not in owners and not _is_finished(document):
-            spec = document["spec"].get("jobTemplate", document)["spec"]
-            template = {"metadata": {}} | copy.deepcopy(spec.get("template", document))
-            lifecycle.prepare(template)
-            yield Workload(label(document["kind"], objects[uid]), Pod.from_dict(template), nodes[uid])
+            yield Workload(label(document["kind"], objects[uid]), _pod_of(document), nodes[uid])
+
+
+def _documents_of(cluster: Cluster, kinds: Iterable[str]) -> Iterator[Document]:
+    for kind in kinds:
+        plural = kind.partition(".")[0]
+        yield from cluster.all(plural)
+
+
+def _pod_of(workload: Document) -> Pod:
+    """Return a pod as the workload would create it. A standalone Pod is its own template."""
+    spec = workload["spec"].get("jobTemplate", workload)["spec"]
+    template = {"metadata": {}} | copy.deepcopy(spec.get("template", workload))
+    lifecycle.prepare(template)
+    return Pod.from_dict(template)
 
 
 def pod_os(cluster: Cluster) -> Iterator[Affected]:
@@ -125,12 +141,22 @@ def init_containers(cluster: Cluster) -> Iterator[Affected]:
 def host_network_probes(cluster: Cluster) -> Iterator[Affected]:
     """Find hostNetwork workloads with a network probe or hook that does not set `host`."""
     for name, pod, _ in workloads(cluster):
-        for container in (*pod.spec.containers, *sidecars(pod)) if pod.spec.host_network else ():
-            fields = container.to_dict() | container.to_dict().get("lifecycle", {})
-            for key in fields.keys() & {"livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop"}:
-                actions = filter(None, map(fields[key].get, ("httpGet", "tcpSocket", "grpc")))
-                if any(not action.get("host") for action in actions):
-                    yield Affected(name)
+        if not pod.spec.host_network:
+            continue
+        for container in (*pod.spec.containers, *sidecars(pod)):
+            if any(not action.get("host") for action in _network_actions(container)):
+                yield Affected(name)
+
+
+def _network_actions(container: Container) -> Iterator[Document]:
+    """Yield the HTTP, TCP and gRPC actions of a container's probes and hooks."""
+    fields = container.to_dict()
+    fields |= fields.get("lifecycle", {})
+    for name in PROBES_AND_HOOKS:
+        handler = fields.get(name, {})
+        for protocol in ("httpGet", "tcpSocket", "grpc"):
+            if handler.get(protocol):
+                yield handler[protocol]
 
 
 def private_images(cluster: Cluster) -> Iterator[Affected]:
@@ -155,22 +181,33 @@ def compose(cluster: Cluster) -> Iterator[Affected]:
 
 def sidecar_storage(cluster: Cluster) -> Iterator[Affected]:
     """Find workloads in which only sidecars limit ephemeral storage, and such pods that already exceed a limit."""
-
-    def has_only_sidecar_limits(pod: Pod) -> bool:
-        groups = (sidecars(pod), pod.spec.containers)
-        in_sidecar, in_regular = (any(storage.RESOURCE in item.resources.limits for item in group) for group in groups)
-        return in_sidecar and not in_regular
-
-    yield from (Affected(name) for name, pod, _ in workloads(cluster) if has_only_sidecar_limits(pod))
-    for pod in filter(has_only_sidecar_limits, running_pods(cluster)):
-        usage = {
-            container["name"]: sum(container.get(part, {}).get("usedBytes", 0) for part in ("rootfs", "logs"))
-            for stats in cluster.summary(pod.spec.node_name).get("pods", ())
-            if stats["podRef"]["uid"] == pod.uid
-            for container in stats["containers"]
-        }
-        if message := storage.exceeded(pod, usage, {}):
+    for name, pod, _ in workloads(cluster):
+        if _has_only_sidecar_limits(pod):
+            yield Affected(name)
+    for pod in running_pods(cluster):
+        if not _has_only_sidecar_limits(pod):
+            continue
+        if message := storage.exceeded(pod, _disk_usage(cluster, pod), {}):
             yield Affected(f"{label('pod', pod)}: {message}", breaks=True)
+
+
+def _has_only_sidecar_limits(pod: Pod) -> bool:
+    in_sidecar = any(storage.RESOURCE in sidecar.resources.limits for sidecar in sidecars(pod))
+    in_regular = any(storage.RESOURCE in container.resources.limits for container in pod.spec.containers)
+    return in_sidecar and not in_regular
+
+
+def _disk_usage(cluster: Cluster, pod: Pod) -> dict[str, int]:
+    """Return the bytes that each container's files and logs use."""
+    usage = {}
+    for stats in cluster.summary(pod.spec.node_name).get("pods", ()):
+        if stats["podRef"]["uid"] != pod.uid:
+            continue
+        for container in stats["containers"]:
+            files_bytes = container.get("rootfs", {}).get("usedBytes", 0)
+            logs_bytes = container.get("logs", {}).get("usedBytes", 0)
+            usage[container["name"]] = files_bytes + logs_bytes
+    return usage
 
 
 def policy_sandbox(cluster: Cluster) -> Iterator[Affected]:
@@ -197,7 +234,7 @@ def _expressions(value: object, field: str = "") -> Iterator[str]:
 
 
 def cel_expressions(cluster: Cluster) -> Iterator[Affected]:
-    for document in (document for kind in CEL_KINDS for document in cluster.all(kind.partition(".")[0])):
+    for document in _documents_of(cluster, CEL_KINDS):
         for text in _expressions(document):
             if VARIABLE_TEST.search(text) or ("type(" in text and COLLECTION_TYPE.search(text)):
                 yield Affected(label(document["kind"], KubeObject.from_dict(document)))

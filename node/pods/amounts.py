@@ -1,9 +1,17 @@
-"""A pod's CPU and memory requests and limits ("amounts") at each stage of a resize: desired, allocated, applied. Pure."""
+"""A pod's CPU and memory requests and limits ("amounts") at each stage of a resize. All functions are free of I/O.
+
+    stage       meaning                          of the containers          of the pod as a whole
+    desired     what the spec asks for           `amounts(pod)`             `pod.spec.resources`
+    allocated   what the node has accepted       `PodLocal.allocated`       `PodLocal.allocated_pod_level`
+    applied     what the cgroups enforce now     `ContainerLocal.applied`   `PodLocal.applied_pod_level`
+
+A container without a limit of its own gets the pod's. Each container therefore also records the pod-level amounts that
+it runs with, in `ContainerLocal.applied_pod_level`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import reduce
 
 from msgspec.structs import replace
 
@@ -50,9 +58,8 @@ def _applied(local: PodLocal) -> Amounts:
 def _with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements | None) -> Pod:
     """Return the pod with these amounts instead of its own."""
     pod_level = pod_level or pod.spec.resources
-    if pod_level == pod.spec.resources and all(
-        overrides.get(name, desired) == desired for name, desired in amounts(pod).items()
-    ):
+    containers_are_unchanged = all(overrides.get(name, desired) == desired for name, desired in amounts(pod).items())
+    if containers_are_unchanged and pod_level == pod.spec.resources:
         return pod
 
     def changed(containers: Iterable[Container]) -> tuple[Container, ...]:
@@ -60,20 +67,22 @@ def _with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements 
             replace(container, resources=overrides.get(container.name, container.resources)) for container in containers
         )
 
-    spec = pod.spec
-    return replace(
-        pod,
-        spec=replace(
-            spec,
-            resources=pod_level,
-            containers=changed(spec.containers),
-            init_containers=changed(spec.init_containers),
-        ),
+    spec = replace(
+        pod.spec,
+        resources=pod_level,
+        containers=changed(pod.spec.containers),
+        init_containers=changed(pod.spec.init_containers),
     )
+    return replace(pod, spec=spec)
 
 
 def bounds(pod: Pod, local: PodLocal) -> rt.Resources:
     """Return the pod's cgroup limits during a resize: large enough for both the old and the new resources."""
     applied = _applied(local)
-    pod_levels = (local.applied_pod_level, *(container.applied_pod_level for container in _running(local)))
-    return reduce(larger, (pod_resources(_with_amounts(pod, applied, old)) for old in pod_levels), pod_resources(pod))
+    applied_pod_levels = [local.applied_pod_level]
+    applied_pod_levels += [container.applied_pod_level for container in _running(local)]
+    limits = pod_resources(pod)
+    for pod_level in applied_pod_levels:
+        old_limits = pod_resources(_with_amounts(pod, applied, pod_level))
+        limits = larger(limits, old_limits)
+    return limits
