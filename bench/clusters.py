@@ -175,18 +175,17 @@ class Ours(Cluster):
     def argv(self, member: int) -> list[str]:
         initial = ",".join(f"control-{i}={self._raft(i)}" for i in range(NODES))
         return [
-            *(
-                STEER_CONTROL,
-                "run",
-                "--name",
-                f"control-{member}",
-                "--data-dir",
-                str(self.directory / f"data-{member}"),
-            ),
-            *("--pki-dir", str(self._member_pki(member)), "--initial-cluster", initial),
-            *("--raft-listen", self._raft(member), "--grpc-listen", self.address(member)),
-            *("--bootstrap-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 2}", "--log-level", "WARNING"),
-            *("--rest-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 3}", "--advertise-grpc", self.address(member)),
+            *(STEER_CONTROL, "run"),
+            *("--name", f"control-{member}"),
+            *("--data-dir", str(self.directory / f"data-{member}")),
+            *("--pki-dir", str(self._member_pki(member))),
+            *("--initial-cluster", initial),
+            *("--raft-listen", self._raft(member)),
+            *("--grpc-listen", self.address(member)),
+            *("--bootstrap-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 2}"),
+            *("--log-level", "WARNING"),
+            *("--rest-listen", f"127.0.0.1:{OUR_PORT + 10 * member + 3}"),
+            *("--advertise-grpc", self.address(member)),
         ]
 
     @staticmethod
@@ -265,12 +264,20 @@ class Etcd(Cluster):
         heartbeat = int(defaults["tick_s"] * defaults["heartbeat_ticks"] * 1000)
         election = int(defaults["tick_s"] * defaults["election_ticks"] * 1000)
         return [
-            *("/usr/bin/etcd", "--name", f"m{member}", "--data-dir", str(self.directory / f"data-{member}")),
-            *("--listen-client-urls", client, "--advertise-client-urls", client),
-            *("--listen-peer-urls", self._peer(member), "--initial-advertise-peer-urls", self._peer(member)),
+            "/usr/bin/etcd",
+            *("--name", f"m{member}"),
+            *("--data-dir", str(self.directory / f"data-{member}")),
+            *("--listen-client-urls", client),
+            *("--advertise-client-urls", client),
+            *("--listen-peer-urls", self._peer(member)),
+            *("--initial-advertise-peer-urls", self._peer(member)),
             *("--initial-cluster", ",".join(f"m{i}={self._peer(i)}" for i in range(NODES))),
-            *("--heartbeat-interval", str(heartbeat), "--election-timeout", str(election)),
-            *(*tls, "--client-cert-auth", "--peer-client-cert-auth", "--log-level", "error"),
+            *("--heartbeat-interval", str(heartbeat)),
+            *("--election-timeout", str(election)),
+            *tls,
+            "--client-cert-auth",
+            "--peer-client-cert-auth",
+            *("--log-level", "error"),
         ]
 
     def put(self, name: str) -> bytes:

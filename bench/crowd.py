@@ -30,7 +30,11 @@ class Crowd:
         members = ",".join(f"{host.address}:{GRPC_PORT}" for host in known)
         self._process = subprocess.Popen(
             [
-                *("nsenter", f"--net=/run/netns/{topology.switch}", "--", sys.executable, "-m", "bench.hollow"),
+                "nsenter",
+                f"--net=/run/netns/{topology.switch}",
+                "--",
+                sys.executable,
+                *("-m", "bench.hollow"),
                 *(members, str(topology.directory / "pki"), str(count), str(at_once)),
             ],
             stdin=subprocess.PIPE,

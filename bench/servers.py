@@ -208,9 +208,15 @@ async def member_and_floor() -> AsyncIterator[tuple[Server, Server]]:
         tls.load_cert_chain(str(folder / "admin.crt"), str(folder / "admin.key"))
         raft, grpc, rest, join, floor = _free_ports(5)
         member_argv = [
-            *(sys.executable, "-m", "control.main", "run", "--name", "bench-1", "--data-dir", str(folder / "data")),
-            *("--pki-dir", str(folder / "member"), "--raft-listen", f"127.0.0.1:{raft}"),
-            *("--grpc-listen", f"127.0.0.1:{grpc}", "--rest-listen", f"127.0.0.1:{rest}"),
+            sys.executable,
+            *("-m", "control.main"),
+            "run",
+            *("--name", "bench-1"),
+            *("--data-dir", str(folder / "data")),
+            *("--pki-dir", str(folder / "member")),
+            *("--raft-listen", f"127.0.0.1:{raft}"),
+            *("--grpc-listen", f"127.0.0.1:{grpc}"),
+            *("--rest-listen", f"127.0.0.1:{rest}"),
             *("--bootstrap-listen", f"127.0.0.1:{join}"),
         ]
         floor_argv = [sys.executable, "-m", "bench.rest_floor", str(floor), str(folder / "member")]

@@ -26,19 +26,18 @@ SETUP = "link set tap0 up mtu 1500\naddress add 10.0.2.100/24 dev tap0\nroute ad
 STACKS = {
     "slirp4netns": ("--netns-type=path", f"/run/netns/{NAMESPACE}", "tap0"),
     "pasta": (
-        *("--foreground", "--runas=0", "--ipv4-only", "--address=10.0.2.100", "--netmask=24", "--gateway=10.0.2.2"),
-        *(
-            "--ns-ifname=tap0",
-            "-t",
-            "none",
-            "-u",
-            "none",
-            "-T",
-            "none",
-            "-U",
-            "none",
-            f"--netns=/run/netns/{NAMESPACE}",
-        ),
+        "--foreground",
+        "--runas=0",
+        "--ipv4-only",
+        "--address=10.0.2.100",
+        "--netmask=24",
+        "--gateway=10.0.2.2",
+        "--ns-ifname=tap0",
+        *("-t", "none"),
+        *("-u", "none"),
+        *("-T", "none"),
+        *("-U", "none"),
+        f"--netns=/run/netns/{NAMESPACE}",
     ),
 }
 START_S = 30

@@ -133,10 +133,18 @@ def _start_etcd(directory: Path, pki: Path) -> tuple[list[subprocess.Popen[bytes
             for name, file in (("cert-file", "member.crt"), ("key-file", "member.key"), ("trusted-ca-file", "ca.crt"))
         ]
         argv = [
-            *("/usr/bin/etcd", "--name", f"m{i}", "--data-dir", str(directory / f"m{i}")),
-            *("--listen-client-urls", client, "--advertise-client-urls", client),
-            *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", peers),
-            *(*tls, "--client-cert-auth", "--peer-client-cert-auth", "--log-level", "error"),
+            "/usr/bin/etcd",
+            *("--name", f"m{i}"),
+            *("--data-dir", str(directory / f"m{i}")),
+            *("--listen-client-urls", client),
+            *("--advertise-client-urls", client),
+            *("--listen-peer-urls", peer),
+            *("--initial-advertise-peer-urls", peer),
+            *("--initial-cluster", peers),
+            *tls,
+            "--client-cert-auth",
+            "--peer-client-cert-auth",
+            *("--log-level", "error"),
         ]
         processes.append(subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         ports.append(23790 + i)

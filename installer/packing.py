@@ -152,8 +152,9 @@ def running_release() -> Release:
         for path in sorted(directory.rglob("*")):
             if path.is_file() and "__pycache__" not in path.parts:
                 digest.update(f"{name}/{path.relative_to(directory)}".encode() + path.read_bytes())
-    for package in _installed_dependencies() if sys.platform == "linux" else ():
-        digest.update(f"{package.name}=={package.version}".encode())
+    if sys.platform == "linux":
+        for package in _installed_dependencies():
+            digest.update(f"{package.name}=={package.version}".encode())
     return Release(VERSION, Platform.native(), digest.hexdigest()[:12])
 
 

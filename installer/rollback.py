@@ -22,10 +22,22 @@ SAVED_SYSTEM_FILES: Final = "system-files.json"
 # Prefixes of the flags that a rollback does not revert. With their earlier values, a host could lose its cluster, or
 # the cluster would be less secure.
 KEPT_FLAGS: Final = (
-    *("--server", "--ca-hash", "--api-address", "--store"),
-    *("--address", "--raft-listen", "--advertise-grpc"),
-    *("--profile", "--encrypt", "--audit-", "--admission-", "--pod-network-allowed-sources"),
-    *("--oidc-", "--token-auth-file", "--service-account-issuer", "--api-audience"),
+    "--server",
+    "--ca-hash",
+    "--api-address",
+    "--store",
+    "--address",
+    "--raft-listen",
+    "--advertise-grpc",
+    "--profile",
+    "--encrypt",
+    "--audit-",
+    "--admission-",
+    "--pod-network-allowed-sources",
+    "--oidc-",
+    "--token-auth-file",
+    "--service-account-issuer",
+    "--api-audience",
 )
 T = TypeVar("T")
 

@@ -17,16 +17,21 @@ from steersman_common.ipfamilies import Family, family_of
 MEMBER_OWN: Final = frozenset(("--name", "--data-dir", "--pki-dir", "--raft-listen", "--advertise-grpc"))
 AGENT_OWN: Final = frozenset(
     (
-        *("--name", "--address", "--server", "--token-file", "--token", "--ca-hash", "--data-dir", "--cgroup-parent"),
-        *(
-            "--node-label",
-            "--node-labels",
-            "--node-taint",
-            "--register-with-taints",
-            "--provider-id",
-            "--node-external-ip",
-            "--node-ipv6",
-        ),
+        "--name",
+        "--address",
+        "--server",
+        "--token-file",
+        "--token",
+        "--ca-hash",
+        "--data-dir",
+        "--cgroup-parent",
+        "--node-label",
+        "--node-labels",
+        "--node-taint",
+        "--register-with-taints",
+        "--provider-id",
+        "--node-external-ip",
+        "--node-ipv6",
     )
 )
 # The installer finds its files and the host's identity by these flags, so users cannot pass them through.

@@ -109,10 +109,14 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             membership_flags = ("--join", ",".join(c.at(GRPC_PORT) for c in others))
         argv = [
             *steersman_servers.command("steer-control", "run", "--name", host.name),
-            *("--data-dir", "/var/lib/steersman", "--pki-dir", PKI),
-            *("--raft-listen", host.at(RAFT_PORT), *membership_flags),
-            *("--grpc-listen", f"0.0.0.0:{GRPC_PORT}", "--advertise-grpc", host.at(GRPC_PORT)),
-            *("--rest-listen", f"0.0.0.0:{REST_PORT}", "--initial-join-token-file", f"{PKI}/join-token"),
+            *("--data-dir", "/var/lib/steersman"),
+            *("--pki-dir", PKI),
+            *("--raft-listen", host.at(RAFT_PORT)),
+            *membership_flags,
+            *("--grpc-listen", f"0.0.0.0:{GRPC_PORT}"),
+            *("--advertise-grpc", host.at(GRPC_PORT)),
+            *("--rest-listen", f"0.0.0.0:{REST_PORT}"),
+            *("--initial-join-token-file", f"{PKI}/join-token"),
             *("--load-balancer-addresses", topology.balancer_addresses),
             *(
                 "--pod-network-allowed-sources",
@@ -138,8 +142,10 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
     servers = [part for c in topology.controls for part in ("--server", c.at(GRPC_PORT))]
     argv = [
         *steersman_servers.command("steer-node", "run", "--name", host.name, "--address", host.address, *servers),
-        *("--token-file", JOIN_TOKEN, "--ca-hash", secrets["ca_hash"]),
-        *("--data-dir", "/var/lib/steersman", "--containerd", "/run/containerd/containerd.sock"),
+        *("--token-file", JOIN_TOKEN),
+        *("--ca-hash", secrets["ca_hash"]),
+        *("--data-dir", "/var/lib/steersman"),
+        *("--containerd", "/run/containerd/containerd.sock"),
         *(["--offline"] if topology.offline else nodes.FLAGS),
         *("--cgroup-parent", f"{topology.cgroup}/{host.name}/pods"),
         *(
@@ -239,9 +245,21 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     write_atomically(path, json.dumps(description), 0o600)
     script = host_init.__file__
     argv = [
-        *("nsenter", f"--net=/run/netns/{topology.namespace(host)}"),
-        *("unshare", "--mount", "--uts", "--ipc", "--pid", "--fork", "--mount-proc"),
-        *(sys.executable, "-S", "-E", "-s", str(script), str(path)),
+        "nsenter",
+        f"--net=/run/netns/{topology.namespace(host)}",
+        "unshare",
+        "--mount",
+        "--uts",
+        "--ipc",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        sys.executable,
+        "-S",
+        "-E",
+        "-s",
+        str(script),
+        str(path),
     ]
     # The host's processes use a leaf cgroup. In cgroup v2, a cgroup with children (the pods) cannot have processes.
     start(argv, f"{group}/host", directory / "log" / "host.log")

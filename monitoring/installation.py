@@ -153,8 +153,9 @@ async def _url(client: AsyncClient) -> str:
     for ingress in service.get("status", {}).get("loadBalancer", {}).get("ingress", ()):
         return f"http://{host_port(ingress.get('ip') or ingress['hostname'], PORT)}"
     node_port = service["spec"]["ports"][0].get("nodePort")
-    for node in await client.list(Node) if node_port else ():
-        for address in node.status.addresses:
-            if node.ready and address.type == "InternalIP":
-                return f"http://{host_port(address.address, node_port)}"
+    if node_port:
+        for node in await client.list(Node):
+            for address in node.status.addresses:
+                if node.ready and address.type == "InternalIP":
+                    return f"http://{host_port(address.address, node_port)}"
     return ""

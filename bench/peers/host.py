@@ -206,8 +206,18 @@ def booted(directory: Path) -> Iterator[Host]:
     for group in (*roots, *leaves):
         _create_group(group)
     command = (
-        *("unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"),
-        *("sh", "-ec", _join(roots) + 'exec unshare --cgroup sh -ec "$0"', _mount_cgroups(hierarchies) + BOOT),
+        "unshare",
+        "--net",
+        "--mount",
+        "--uts",
+        "--ipc",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        "sh",
+        *("-ec", _join(roots) + 'exec unshare --cgroup sh -ec "$0"'),
+        _mount_cgroups(hierarchies) + BOOT,
     )
     programs: dict[str, subprocess.Popen[bytes]] = {}
     try:

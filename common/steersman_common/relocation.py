@@ -106,8 +106,9 @@ class Location:
 
     def relocated(self, endpoint: str) -> str:
         """Return HOST or HOST:PORT with the current address, if it has a former address of this host."""
-        for former in (self.configured, self._record.previous) if self._record else ():
-            endpoint = _interfaces.with_host(endpoint, former, self.address)
+        if self._record:
+            for former in (self.configured, self._record.previous):
+                endpoint = _interfaces.with_host(endpoint, former, self.address)
         return endpoint
 
     def save(self) -> None:

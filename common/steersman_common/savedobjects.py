@@ -17,9 +17,23 @@ from steersman_common.images.reference import ImageNameError, parse
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (
-    *("LimitRange", "ServiceAccount", "Secret", "ConfigMap", "Role", "RoleBinding", "NetworkPolicy", "Service"),
-    *("Pod", "ControllerRevision", "ReplicaSet", "ReplicationController", "Deployment", "StatefulSet", "DaemonSet"),
-    *("Job", "CronJob"),
+    "LimitRange",
+    "ServiceAccount",
+    "Secret",
+    "ConfigMap",
+    "Role",
+    "RoleBinding",
+    "NetworkPolicy",
+    "Service",
+    "Pod",
+    "ControllerRevision",
+    "ReplicaSet",
+    "ReplicationController",
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "Job",
+    "CronJob",
 )
 RECREATED_BY_OWNER: Final = ("Pod", "Job", "EndpointSlice")
 BINDING_ANNOTATIONS: Final = (

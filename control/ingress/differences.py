@@ -85,10 +85,11 @@ def _caveats(ingress: Ingress, settings: Settings) -> Iterator[Difference]:
         paths = rule.http.paths if rule.http is not None else ()
         if paths and not rule.host:
             yield Difference(ingress, DIFFERENT, "", "a rule without a host also serves its namespace's named hosts")
-        for path in paths if not settings.regex and not settings.rewrite_target else ():
-            if path.path.endswith("/") and path.path != "/" and path.path_type != "Exact":
-                message = f"{path.path.rstrip('/')} is served instead of being redirected to {path.path}"
-                yield Difference(ingress, DIFFERENT, path.path, message)
+        if not settings.regex and not settings.rewrite_target:
+            for path in paths:
+                if path.path.endswith("/") and path.path != "/" and path.path_type != "Exact":
+                    message = f"{path.path.rstrip('/')} is served instead of being redirected to {path.path}"
+                    yield Difference(ingress, DIFFERENT, path.path, message)
 
 
 def _general(served: Sequence[Ingress], data: Mapping[str, str], cluster: GlobalSettings) -> Iterator[Difference]:

@@ -195,10 +195,13 @@ def translate_all(served: Sequence[Ingress], cluster: GlobalSettings = DEFAULT_S
 def size_problem(ingress: Ingress, settings: Settings) -> str:
     """Return why an Ingress is too large to be served in full, or ""."""
     expressions = Expressions()
-    for rule in ingress.spec.rules if settings.regex or settings.rewrite_target else ():
-        for path in rule.http.paths if rule.http is not None else ():
-            if (problem := expressions.problem(path.path)) in (TOO_LARGE, TOO_MANY):
-                return f"path {path.path[:100]!r}: {problem}"
+    if settings.regex or settings.rewrite_target:
+        for rule in ingress.spec.rules:
+            if rule.http is None:
+                continue
+            for path in rule.http.paths:
+                if (problem := expressions.problem(path.path)) in (TOO_LARGE, TOO_MANY):
+                    return f"path {path.path[:100]!r}: {problem}"
     return _too_many_routes(ingress)
 
 
@@ -236,8 +239,9 @@ class _RouteBuilder:
         spec, settings, name = self._ingress.spec, self._settings, self._settings.route.name
         for rule in spec.rules:
             domain = rule.host or ALL
-            for path in rule.http.paths if rule.http is not None else ():
-                yield from self._path_routes(domain, path, domain in regex_hosts or domain in self.regex_hosts)
+            if rule.http is not None:
+                for path in rule.http.paths:
+                    yield from self._path_routes(domain, path, domain in regex_hosts or domain in self.regex_hosts)
             if settings.app_root is not None:
                 home = RequestMatch(path=PathMatch(value="/", kind="exact"))
                 yield self._ranked_route(domain, Route(name=name, match=home, redirect=settings.app_root), "/", FIRST)

@@ -160,7 +160,9 @@ class Ownership:
             return None  # its certificate was served before these rules
         tenure = self.seniority.get(digest(claim.namespace, claim.domain), math.inf)
         for domain in covering(claim.domain):
-            for other in by_domain.get(domain, ()) if domain != ALL else ():
+            if domain == ALL:
+                continue
+            for other in by_domain.get(domain, ()):
                 covers = domain == claim.domain or (other.kind != CERTIFICATE and other.matches_domain(claim.domain))
                 earlier = self.serves(other) and self.seniority[other.key] <= tenure
                 if covers and earlier and not self._trusts(other, claim):
@@ -192,13 +194,14 @@ class Ownership:
             self._refuse(Conflict(claim, None))
             return
         tolerated = None
-        for earlier in self._affected(claim) if contested else ():
-            if self._trusts(earlier, claim):
-                continue
-            if since != LEGACY or self.seniority[earlier.key] != LEGACY:
-                self._refuse(Conflict(claim, earlier, whole_host=self._exclusive and claim.domain != ALL))
-                return
-            tolerated = tolerated or Conflict(claim, earlier, tolerated=True)
+        if contested:
+            for earlier in self._affected(claim):
+                if self._trusts(earlier, claim):
+                    continue
+                if since != LEGACY or self.seniority[earlier.key] != LEGACY:
+                    self._refuse(Conflict(claim, earlier, whole_host=self._exclusive and claim.domain != ALL))
+                    return
+                tolerated = tolerated or Conflict(claim, earlier, tolerated=True)
         if tolerated is not None:
             self.conflicts.append(tolerated)
         tenure_key = digest(claim.namespace, claim.domain)
@@ -207,7 +210,9 @@ class Ownership:
         if contested:
             self._contested_keys |= {claim.key, tenure_key}
         index = self._routes if claim.kind == ROUTE else self._chains
-        for table in claim.tables if claim.kind != CANARY else ():
+        if claim.kind == CANARY:
+            return
+        for table in claim.tables:
             index.setdefault((table, claim.domain), {}).setdefault(claim.namespace, ClaimSet()).add(claim)
             if claim.kind == ROUTE and claim.precedence[0] == LAST:
                 self._default_backends.setdefault((table, claim.domain), []).append(claim)

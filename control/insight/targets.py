@@ -286,7 +286,9 @@ def _with_pod_labels(
         pod = objects.find("Pod", *key)
         assert pod is not None
         address = pod.get("status", {}).get("podIP")
-        for port, extra_labels in _container_ports(pod) if address else ():
+        if not address:
+            continue
+        for port, extra_labels in _container_ports(pod):
             if port not in ports:
                 yield _host_port(address, port), shared | _pod_labels(pod) | extra_labels
 

@@ -113,6 +113,8 @@ async def _publish(client: AsyncClient, address: str, slices: list[Document]) ->
 
 
 async def _apply(client: AsyncClient, documents: list[dict[str, Any]]) -> None:
-    for result in await client.apply(documents) if documents else ():
+    if not documents:
+        return
+    for result in await client.apply(documents):
         if result.error is not None:
             raise result.error

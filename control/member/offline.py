@@ -121,8 +121,9 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
       steer-control recover --data-dir data-1 --name control-1 --raft-address 10.0.0.11:7444 --apply
     """
     try:
-        for data_dir in data_dirs if apply else ():
-            recovery.finish_replacement(data_dir)
+        if apply:
+            for data_dir in data_dirs:
+                recovery.finish_replacement(data_dir)
         survivors = [recovery.inspect(data_dir) for data_dir in {path.resolve(): path for path in data_dirs}.values()]
         chosen = recovery.most_advanced(survivors)
         for survivor in survivors:

@@ -110,8 +110,9 @@ def target_of(feeds: Feeds, start: Frame) -> Target:
         node = getattr(start, kind).node
         if feeds.get("Node", node) is None:
             raise not_found("nodes", node)
-        for volume in start.volumes.volumes if start.volumes.mode == start.volumes.IMPORT_OVERWRITE else ():
-            _check_unused_elsewhere(feeds, volume)
+        if start.volumes.mode == start.volumes.IMPORT_OVERWRITE:
+            for volume in start.volumes.volumes:
+                _check_unused_elsewhere(feeds, volume)
         return Target(node, start)
     start, pod = _resolve_pod(feeds, start)
     return Target(pod.node_name, start, pod.name)

@@ -284,6 +284,8 @@ def uncertainties(before: Snapshot, after: Snapshot, namespace: str, *, short_of
         if new is not None and (is_new or old is None or old["spec"] != new["spec"]):
             bounds = f"between {spec.get('minReplicas', 1)} and {spec['maxReplicas']}"
             yield Harm(key, f"the autoscaler {name} sees no load; it can set {target['name']} to {bounds} replicas")
-    for key, cron_job in after.objects("/batch/cronjobs/", namespace) if short_of_room else ():
+    if not short_of_room:
+        return
+    for key, cron_job in after.objects("/batch/cronjobs/", namespace):
         if not cron_job["spec"].get("suspend"):
             yield Harm(key, f"the CronJob {cron_job['metadata']['name']} starts no Job, whose pods would need room too")

@@ -113,10 +113,11 @@ def ingress_paths(cluster: Cluster) -> Iterator[Affected]:
     ]
     regex_hosts = {(ingress.namespace, rule.host) for ingress, rule, is_regex in rules if is_regex}
     for ingress, rule, is_regex in rules:
-        for path in rule.http.paths if rule.http and not is_regex else ():
-            match = paths.literal(path.path or "/", path.path_type).path
-            if match.kind == "string" or ((ingress.namespace, rule.host) in regex_hosts and match.value != "/"):
-                yield Affected(f"{label('ingress', ingress)}: {rule.host}{path.path}")
+        if rule.http and not is_regex:
+            for path in rule.http.paths:
+                match = paths.literal(path.path or "/", path.path_type).path
+                if match.kind == "string" or ((ingress.namespace, rule.host) in regex_hosts and match.value != "/"):
+                    yield Affected(f"{label('ingress', ingress)}: {rule.host}{path.path}")
 
 
 def hsts(cluster: Cluster) -> Iterator[Affected]:

@@ -72,9 +72,12 @@ def node_lease(cluster: Cluster) -> Iterator[Affected]:
     """Find lease-fenced pods, if a member's --node-lease is shorter than the lease for a cluster of this size."""
     needed_s = lease_for(len(cluster.nodes), 0)
     fenced = [pod for pod in running_pods(cluster) if pod.metadata.annotations.get(FENCING) == "lease"]
-    for flags in cluster.member_flags() if fenced and needed_s else ():
-        if parse_seconds("--node-lease", flags.get("--node-lease", "8s")) < needed_s:  # the default of version 0.2.0
-            yield from (Affected(f"{label('pod', pod)} needs {needed_s:g}s", breaks=True) for pod in fenced)
+    if fenced and needed_s:
+        for flags in cluster.member_flags():
+            if (
+                parse_seconds("--node-lease", flags.get("--node-lease", "8s")) < needed_s
+            ):  # the default of version 0.2.0
+                yield from (Affected(f"{label('pod', pod)} needs {needed_s:g}s", breaks=True) for pod in fenced)
 
 
 def node_labels(cluster: Cluster) -> Iterator[Affected]:

@@ -13,7 +13,11 @@ KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
         *workloads.CEL_KINDS,
-        *("namespaces", "services", "csinodes", "clusterroles", "pythonpolicies.steersman.io"),
+        "namespaces",
+        "services",
+        "csinodes",
+        "clusterroles",
+        "pythonpolicies.steersman.io",
         *(f"{kind}.networking.k8s.io" for kind in ("ingresses", "ingressclasses", "networkpolicies", "servicecidrs")),
         *(f"{kind}.gateway.networking.k8s.io" for kind in ("gateways", "gatewayclasses", *network.ROUTES)),
     ),

@@ -19,8 +19,14 @@ from steersman_cli.compose.convert import PROJECT
 from steersman_common.podresources import sidecars
 
 KINDS: Final = (
-    *("pods", "replicationcontrollers", "jobs.batch", "cronjobs.batch"),
-    *("deployments.apps", "replicasets.apps", "statefulsets.apps", "daemonsets.apps"),
+    "pods",
+    "replicationcontrollers",
+    "jobs.batch",
+    "cronjobs.batch",
+    "deployments.apps",
+    "replicasets.apps",
+    "statefulsets.apps",
+    "daemonsets.apps",
 )
 CEL_KINDS: Final = (
     "customresourcedefinitions.apiextensions.k8s.io",
@@ -36,8 +42,21 @@ COLLECTION_TYPE: Final = re.compile(r"(?<![.\w])(list|map)\b|\)\s*[=!]=\s*type\(
 # Names in a policy's source that suggest files, the network, threads or processes.
 IO_NAMES: Final = frozenset(
     (
-        *("open", "read_text", "read_bytes", "write_text", "listdir", "urlopen", "HTTPConnection", "HTTPSConnection"),
-        *("socket", "requests", "httpx", "aiohttp", "subprocess", "threading", "sqlite3"),
+        "open",
+        "read_text",
+        "read_bytes",
+        "write_text",
+        "listdir",
+        "urlopen",
+        "HTTPConnection",
+        "HTTPSConnection",
+        "socket",
+        "requests",
+        "httpx",
+        "aiohttp",
+        "subprocess",
+        "threading",
+        "sqlite3",
     )
 )
 

@@ -13,8 +13,17 @@ LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1", "0.0.0.0", "::1")
 # Destinations that bypass the proxy: the lab's hosts, the default pod and Service ranges, and the names of Services.
 # Not every program understands a range, so the address of the Service `kubernetes` is listed too.
 DIRECT: Final = (
-    *("localhost", "127.0.0.1", MACHINE_NAME, MACHINE_ADDRESS, LAB_REGISTRY, ".svc", ".cluster.local"),
-    *(str(SEGMENT), "10.244.0.0/16", "10.96.0.0/16", "10.96.0.1"),
+    "localhost",
+    "127.0.0.1",
+    MACHINE_NAME,
+    MACHINE_ADDRESS,
+    LAB_REGISTRY,
+    ".svc",
+    ".cluster.local",
+    str(SEGMENT),
+    "10.244.0.0/16",
+    "10.96.0.0/16",
+    "10.96.0.1",
 )
 
 

@@ -59,9 +59,17 @@ def programs(topology: Topology, invoker: Invoker) -> dict[str, list[str]]:
     slirp = [
         # The sandbox unmounts everything in a copy of its mount namespace. Where mounts are shared, as under systemd,
         # that would propagate and unmount them on the machine, too.
-        *(_path_of("unshare"), "--mount", "--propagation=private", _path_of("slirp4netns")),
-        *("--configure", f"--cidr={UPLINK_NETWORK}", "--disable-dns", "--enable-sandbox", "--enable-seccomp"),
-        *("--netns-type=path", str(network.NETNS / topology.switch), DEVICE),
+        _path_of("unshare"),
+        "--mount",
+        "--propagation=private",
+        _path_of("slirp4netns"),
+        "--configure",
+        f"--cidr={UPLINK_NETWORK}",
+        "--disable-dns",
+        "--enable-sandbox",
+        "--enable-seccomp",
+        "--netns-type=path",
+        *(str(network.NETNS / topology.switch), DEVICE),
     ]
     daemon = steersman_servers.command("lab-uplink", topology.name, str(invoker.uid), str(invoker.gid))
     return {"slirp4netns": slirp, "uplink": daemon}

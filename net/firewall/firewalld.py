@@ -82,8 +82,9 @@ def configure(host: HostNetwork, underlay: str, openings: Openings | None) -> bo
     desired: dict[str, set[str]] = {zone: set() for zone in present}
     if openings:
         desired[node_zone] |= node_zone_rules(host, openings)
-        for stack, _ in () if admin_configured else host.stacks(""):
-            desired[POD_ZONE] |= pod_zone_rules(stack, openings)
+        if not admin_configured:
+            for stack, _ in host.stacks(""):
+                desired[POD_ZONE] |= pod_zone_rules(stack, openings)
     links = () if admin_configured else (BRIDGE, *openings.tunnel_links) if openings else OWN_LINKS
     # In this order, the pods are never trusted without the rules that restrict them.
     steps = [(zone, "--add-rich-rule", desired[zone] - present[zone]) for zone in present]

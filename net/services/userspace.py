@@ -99,18 +99,19 @@ class Userspace:
     async def prepare(self, key: str, service: Service | None, slices: Iterable[EndpointSlice]) -> None:
         """Listen on every port of a Service, and stop listening on those that it no longer has."""
         all_slices, desired = tuple(slices), set[RelayKey]()
-        for port in service.spec.ports if service is not None else ():
-            relay_key = key, port.protocol, port.port
-            targets = targets_of(port, all_slices, "")
-            if port.protocol not in ("TCP", "UDP") or not targets:
-                continue
-            desired.add(relay_key)
-            relay = self._relays.get(relay_key) or await self._open(relay_key)
-            relay.endpoints = [(target.address, target.port) for target in targets]
-            if service is None or not affinity(service):
-                relay.sticky = None
-            elif relay.sticky is None:
-                relay.sticky = {}
+        if service is not None:
+            for port in service.spec.ports:
+                relay_key = key, port.protocol, port.port
+                targets = targets_of(port, all_slices, "")
+                if port.protocol not in ("TCP", "UDP") or not targets:
+                    continue
+                desired.add(relay_key)
+                relay = self._relays.get(relay_key) or await self._open(relay_key)
+                relay.endpoints = [(target.address, target.port) for target in targets]
+                if service is None or not affinity(service):
+                    relay.sticky = None
+                elif relay.sticky is None:
+                    relay.sticky = {}
         for relay_key in [relay_key for relay_key in self._relays if relay_key[0] == key and relay_key not in desired]:
             self._close(self._relays.pop(relay_key))
 

@@ -50,11 +50,14 @@ def read(ports: Collection[int], *, owners: bool = True, network_of: int | str =
         for listener in parse(protocol, read_text(f"/proc/{network_of}/net/{table}"))
         if listener.port in ports
     ]
-    for process in processes.directories() if listeners and owners else ():
-        files = set(processes.open_files(process))
-        for index, listener in enumerate(listeners):
-            if f"socket:[{listener.inode}]" in files and not listener.pid:
-                listeners[index] = listener._replace(pid=int(process.name), program=read_text(process / "comm").strip())
+    if listeners and owners:
+        for process in processes.directories():
+            files = set(processes.open_files(process))
+            for index, listener in enumerate(listeners):
+                if f"socket:[{listener.inode}]" in files and not listener.pid:
+                    listeners[index] = listener._replace(
+                        pid=int(process.name), program=read_text(process / "comm").strip()
+                    )
     return listeners
 
 

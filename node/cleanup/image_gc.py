@@ -93,12 +93,13 @@ class ImageCollector:
     async def remove_unused(self) -> bool:
         """Remove all unused images, to avoid an eviction. Returns whether there were any. Raises RuntimeFailure."""
         removed = False
-        for name in self._use.removable(self._clock.monotonic()) if self._assignments.synced else ():
-            present = {image.name for image in await self._runtime.images()}
-            if name in present and name not in await self._in_use():
-                log.info("removing unused image %s: the node has disk pressure", name)
-                await self._runtime.remove_image(name)
-                removed = True
+        if self._assignments.synced:
+            for name in self._use.removable(self._clock.monotonic()):
+                present = {image.name for image in await self._runtime.images()}
+                if name in present and name not in await self._in_use():
+                    log.info("removing unused image %s: the node has disk pressure", name)
+                    await self._runtime.remove_image(name)
+                    removed = True
         return removed or await self._runtime.discard_unfinished_pulls()  # needed ones too, rather than a pod
 
     def _fuller_than(self, share: float) -> bool:

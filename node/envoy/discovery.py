@@ -90,7 +90,9 @@ class DeltaStream:
     def offer_again(self, kind: str, names: Iterable[str]) -> None:
         """Offer refused resources again: they may be accepted now, such as a port that was in use."""
         subscription = self._subscriptions.get(kind)
-        for name in names if subscription is not None else ():
+        if subscription is None:
+            return
+        for name in names:
             subscription.versions.pop(name, None)  # type: ignore[union-attr]
 
     def next_response(self, *, patient: bool = True) -> pb.DeltaDiscoveryResponse | None:

@@ -333,8 +333,11 @@ def join(
         cluster.transport_socket_matcher.CopyFrom(_socket_matcher(local, member))
     cluster.upstream_bind_config.CopyFrom(_bind_config(families_of(service)[0]))
     limit = mesh.count(service, mesh.MAX_REQUESTS, 0)
-    for thresholds in cluster.circuit_breakers.thresholds if limit else ():
-        thresholds.max_requests.value = thresholds.max_connections.value = thresholds.max_pending_requests.value = limit
+    if limit:
+        for thresholds in cluster.circuit_breakers.thresholds:
+            thresholds.max_requests.value = thresholds.max_connections.value = thresholds.max_pending_requests.value = (
+                limit
+            )
     errors = mesh.count(service, mesh.EJECT_AFTER, mesh.USUAL_EJECT_AFTER)
     if errors:
         cluster.outlier_detection.CopyFrom(

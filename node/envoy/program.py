@@ -61,15 +61,16 @@ def bundled_envoy() -> Path:
     importlib.invalidate_caches()  # the package may have been installed since the last call
     spec = importlib.util.find_spec("envoy")
     problem = f"the Python package {REQUIREMENT} is missing"
-    for directory in spec.submodule_search_locations or () if spec is not None else ():
-        program = Path(directory) / "_bin" / "envoy"
-        if program.exists():
-            digest = _sha256(program, program.stat().st_ctime_ns)
-            if digest in SHA256:
-                if (bits := reduced_address_bits()) and not _starts(program):
-                    raise UnsupportedKernelError(bits)
-                return program
-            problem = f"{program} is not the program of {REQUIREMENT} (its SHA-256 is {digest})"
+    if spec is not None:
+        for directory in spec.submodule_search_locations or ():
+            program = Path(directory) / "_bin" / "envoy"
+            if program.exists():
+                digest = _sha256(program, program.stat().st_ctime_ns)
+                if digest in SHA256:
+                    if (bits := reduced_address_bits()) and not _starts(program):
+                        raise UnsupportedKernelError(bits)
+                    return program
+                problem = f"{program} is not the program of {REQUIREMENT} (its SHA-256 is {digest})"
     raise OSError(
         f"Ingresses, Gateways and the mesh are not served on this node: {problem}. Reinstall Steersman with its "
         "dependencies, or start the agent with --envoy-path"

@@ -32,8 +32,21 @@ PR_SET_KEEPCAPS, PR_CAPBSET_DROP, PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE = 8, 24, 
 NEW_NAMESPACES: Final = 0x7E020000  # all CLONE_NEW… flags of clone(2)
 # Libraries, CA certificates, and what Envoy's allocator reads.
 HOST_PATHS: Final = (
-    *("/lib", "/lib64", "/usr/lib", "/usr/lib64", "/usr/share", "/usr/local/share", "/proc", "/sys", "/dev/null"),
-    *("/dev/urandom", "/etc/ld.so.cache", "/etc/localtime", "/etc/ssl", "/etc/pki", "/etc/ca-certificates"),
+    "/lib",
+    "/lib64",
+    "/usr/lib",
+    "/usr/lib64",
+    "/usr/share",
+    "/usr/local/share",
+    "/proc",
+    "/sys",
+    "/dev/null",
+    "/dev/urandom",
+    "/etc/ld.so.cache",
+    "/etc/localtime",
+    "/etc/ssl",
+    "/etc/pki",
+    "/etc/ca-certificates",
 )
 SYSTEM_CALLS: Final = """
     accept accept4 access arch_prctl bind brk capget chmod clock_getres clock_gettime clock_nanosleep close close_range

@@ -173,22 +173,23 @@ class ClaimUsage:
         """Return the volumes of a pod's claims, as the kubelet's summary has them (VolumeStats)."""
         pod = self._assignments.pods.get(key)
         stats = []
-        for volume in pod.spec.volumes if pod is not None else ():
-            assert pod is not None
-            name = claim_name(pod.name, volume)
-            if (measured := self._measurements.get(f"{pod.namespace}/{name}")) is not None:
-                usage = measured.usage
-                stats.append(
-                    {
-                        "name": volume.name,
-                        "pvcRef": {"name": name, "namespace": pod.namespace},
-                        "time": measured.at,
-                        "availableBytes": usage.available,
-                        "capacityBytes": usage.capacity,
-                        "usedBytes": usage.used,
-                        "inodesFree": usage.inodes_free,
-                        "inodes": usage.inodes,
-                        "inodesUsed": usage.inodes_used,
-                    }
-                )
+        if pod is not None:
+            for volume in pod.spec.volumes:
+                assert pod is not None
+                name = claim_name(pod.name, volume)
+                if (measured := self._measurements.get(f"{pod.namespace}/{name}")) is not None:
+                    usage = measured.usage
+                    stats.append(
+                        {
+                            "name": volume.name,
+                            "pvcRef": {"name": name, "namespace": pod.namespace},
+                            "time": measured.at,
+                            "availableBytes": usage.available,
+                            "capacityBytes": usage.capacity,
+                            "usedBytes": usage.used,
+                            "inodesFree": usage.inodes_free,
+                            "inodes": usage.inodes,
+                            "inodesUsed": usage.inodes_used,
+                        }
+                    )
         return stats

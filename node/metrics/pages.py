@@ -129,8 +129,9 @@ class Pages:
         else:
             brief = parse_qs(query).get("only_cpu_and_memory", [""])[0].lower() in TRUE
             document = summary.document(readings, self._sources.node, self._rates, only_cpu_and_memory=brief)
-            for pod in document["pods"] if not brief else ():
-                pod["volume"] += self._sources.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
+            if not brief:
+                for pod in document["pods"]:
+                    pod["volume"] += self._sources.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
             return Response(200, JSON, msgspec.json.encode(document))
         return Response(200, exposition.CONTENT_TYPE, text.encode())
 

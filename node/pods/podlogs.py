@@ -68,7 +68,9 @@ def link(logs_dir: Path, container: Container) -> None:
 def remove_dangling_links(logs_dir: Path, pod: str = "") -> None:
     """Remove the links whose log files were deleted: all of them, or those of the pods with one name."""
     links_dir = _links_dir(logs_dir)
-    for path in links_dir.iterdir() if links_dir.is_dir() else ():
+    if not links_dir.is_dir():
+        return
+    for path in links_dir.iterdir():
         if not path.name.startswith(pod[:MAX_STEM]):
             continue
         with suppress(OSError):

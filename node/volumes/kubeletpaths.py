@@ -112,6 +112,8 @@ class KubeletPaths:
 
     def remove_pod(self, uid: str) -> None:
         """Remove a pod's directory if it is empty."""
-        for directory in (self._pods / uid / "volumes", self._pods / uid) if self._pods else ():
+        if not self._pods:
+            return
+        for directory in (self._pods / uid / "volumes", self._pods / uid):
             with suppress(OSError):
                 directory.rmdir()

@@ -13,8 +13,17 @@ from types import CodeType, ModuleType
 
 # Importing these warns that they are internal to the servers.
 DEPRECATED = (
-    *("annotations", "cancellation", "csivolumes", "eventloop", "intree", "labels", "limits", "localvolumes", "logs"),
-    *("mesh", "networkpolicies"),
+    "annotations",
+    "cancellation",
+    "csivolumes",
+    "eventloop",
+    "intree",
+    "labels",
+    "limits",
+    "localvolumes",
+    "logs",
+    "mesh",
+    "networkpolicies",
 )
 _COMPOSE = ("builds", "containers", "convert", "networking", "notes", "project", "running", "scheduling", "storage")
 _IN_COMMON = (
@@ -28,9 +37,16 @@ _IN_COMMON = (
     "images.reference",
 )
 _IN_CLI = (
-    *("compose", *(f"compose.{name}" for name in _COMPOSE)),
-    *("images.archives", "images.buildah", "images.cluster_registry", "images.transfer"),
-    *("otlp", "packages", "packages.charts", "packages.repositories"),
+    "compose",
+    *(f"compose.{name}" for name in _COMPOSE),
+    "images.archives",
+    "images.buildah",
+    "images.cluster_registry",
+    "images.transfer",
+    "otlp",
+    "packages",
+    "packages.charts",
+    "packages.repositories",
 )
 MOVED = {
     **{f"steersman.{name}": f"steersman_common.{name}" for name in _IN_COMMON},

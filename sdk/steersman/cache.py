@@ -272,7 +272,9 @@ class Cache(Generic[K]):
         gap = self._is_synced and self.skip is not None
         self._is_synced = True
         self._notify(changes)
-        for callback in self._gap_callbacks if gap else ():
+        if not gap:
+            return
+        for callback in self._gap_callbacks:
             callback()
 
     def _apply(self, response: pb.WatchResponse) -> None:
@@ -321,9 +323,10 @@ class Cache(Generic[K]):
         self._namespaces.setdefault(obj.metadata.namespace, {})[key] = obj
         for name, values in index_values:
             index = self._indexes[name]
-            for value in self._functions[name](old) if old is not None else ():
-                if value not in values:
-                    _discard(index, value, key)
+            if old is not None:
+                for value in self._functions[name](old):
+                    if value not in values:
+                        _discard(index, value, key)
             for value in values:
                 index.setdefault(value, {})[key] = obj
         return True

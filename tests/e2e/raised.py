@@ -100,7 +100,12 @@ class Lab:
         if t.prometheus_port:
             flags = ("--monitoring", "--prometheus-port", str(t.prometheus_port), *flags)
         self.steer(
-            *("lab", "up", "--name", t.name, "--control", str(t.control), "--nodes", str(t.nodes), *where, *flags)
+            *("lab", "up"),
+            *("--name", t.name),
+            *("--control", str(t.control)),
+            *("--nodes", str(t.nodes)),
+            *where,
+            *flags,
         )
         self.client = Client.connect(t.name, path=self.config)
 
@@ -304,7 +309,9 @@ class Lab:
         found = {}
         for namespace in sorted({namespace for namespace, _ in wanted}):
             for one in self.pods(namespace):
-                for status in one.status.container_statuses if (namespace, one.uid) in wanted else ():
+                if (namespace, one.uid) not in wanted:
+                    continue
+                for status in one.status.container_statuses:
                     assert status.state.running is not None, f"{one.name}/{status.name} does not run: {status.state}"
                     found[f"{one.uid}/{status.name}"] = Incarnation(
                         str(status.container_id), status.state.running.started_at, status.restart_count

@@ -66,9 +66,12 @@ def test_three_broken_applications_are_repaired_with_the_fix_button_alone(lab: L
     misspelled = {"configMapKeyRef": {"name": "settings", "key": "databse"}}
     lab.apply(
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}, "data": {"database": "db"}},
-        *(application("web", ports=[{"containerPort": 8080}]), misrouted),
-        *(application("cart", readinessProbe={"httpGet": {"port": 80}, "periodSeconds": 1}), service("cart")),
-        *(application("orders", env=[{"name": "DATABASE", "valueFrom": misspelled}]), service("orders")),
+        application("web", ports=[{"containerPort": 8080}]),
+        misrouted,
+        application("cart", readinessProbe={"httpGet": {"port": 80}, "periodSeconds": 1}),
+        service("cart"),
+        application("orders", env=[{"name": "DATABASE", "valueFrom": misspelled}]),
+        service("orders"),
         pod("client"),
         namespace=namespace,
     )

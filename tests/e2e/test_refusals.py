@@ -254,18 +254,20 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
         directory = tmp_path / name
         argv = [
             # An agent mounts its logs in /var/log. Those mounts must not outlive it on the machine.
-            *("unshare", "--mount", str(STEER.with_name("steer-node")), "run"),
-            *("--name", name, "--address", "172.29.0.250", "--kubelet-dir", str(directory / "kubelet")),
-            *(*servers, "--token", token, "--ca-hash", made["caHash"]),
-            *(
-                "--data-dir",
-                str(directory),
-                "--containerd",
-                str(directory / "none.sock"),
-                "--metrics-listen",
-                "127.0.0.1:9199",
-                "--kubelet-listen=",
-            ),
+            "unshare",
+            "--mount",
+            str(STEER.with_name("steer-node")),
+            "run",
+            *("--name", name),
+            *("--address", "172.29.0.250"),
+            *("--kubelet-dir", str(directory / "kubelet")),
+            *servers,
+            *("--token", token),
+            *("--ca-hash", made["caHash"]),
+            *("--data-dir", str(directory)),
+            *("--containerd", str(directory / "none.sock")),
+            *("--metrics-listen", "127.0.0.1:9199"),
+            "--kubelet-listen=",
         ]
         output = ""
         with subprocess.Popen(lab.switch_argv(*argv), stderr=subprocess.PIPE, text=True) as agent:

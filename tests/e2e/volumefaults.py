@@ -127,7 +127,11 @@ class VolumeFaults:
     def volume_is_full(self) -> None:
         self.start("full")
         result = self.lab.run(
-            *("exec", "-n", self.namespace, "full", "--", "dd", "if=/dev/zero", "of=/data/more", "bs=1M", "count=200")
+            "exec",
+            *("-n", self.namespace),
+            "full",
+            "--",
+            *("dd", "if=/dev/zero", "of=/data/more", "bs=1M", "count=200"),
         )
         assert "No space left on device" in result.stderr
         last = self.last_written("bystander")

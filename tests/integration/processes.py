@@ -70,9 +70,15 @@ class MemberProcess:
     def argv(self, *more: str) -> list[str]:
         """The arguments of `steer-control`."""
         return [
-            *("run", "--name", self.name),
-            *("--data-dir", str(self.data), "--pki-dir", str(self.pki), "--raft-listen", self.raft),
-            *("--grpc-listen", self.grpc, "--rest-listen", self.rest, "--bootstrap-listen", self.bootstrap, *more),
+            "run",
+            *("--name", self.name),
+            *("--data-dir", str(self.data)),
+            *("--pki-dir", str(self.pki)),
+            *("--raft-listen", self.raft),
+            *("--grpc-listen", self.grpc),
+            *("--rest-listen", self.rest),
+            *("--bootstrap-listen", self.bootstrap),
+            *more,
         ]
 
     def start(self, *more: str, **raft: int) -> None:

@@ -116,28 +116,29 @@ def _plain_requests(case: Scenario) -> None:
 def _headers(case: Scenario) -> None:
     case.site("headers")
     for header in (
-        *(
-            "X-Forwarded-For: 198.51.100.7",
-            "X-Forwarded-Proto: https",
-            "X-Forwarded-Host: b.test",
-            "X-Forwarded-Port: 1",
-        ),
-        *(
-            "X-Real-IP: 198.51.100.7",
-            "X-Scheme: https",
-            "X-Forwarded-Scheme: https",
-            "X-Original-Forwarded-For: 10.0.0.1",
-        ),
-        *("X-Request-ID: order-17", "Proxy: http://b.test", "Forwarded: for=198.51.100.7", "Via: 1.1 b", "X-Empty:"),
-        *(
-            "X-Name: é",
-            "X-Tab: a\tb",
-            "X-Large: " + "a" * 7000,
-            "Cookie: a=1; b=2",
-            "Range: bytes=0-1",
-            "Keep-Alive: 5",
-        ),
-        *("Accept-Encoding: gzip", "Authorization: Bearer a", "Connection: close", "If-None-Match: *"),
+        "X-Forwarded-For: 198.51.100.7",
+        "X-Forwarded-Proto: https",
+        "X-Forwarded-Host: b.test",
+        "X-Forwarded-Port: 1",
+        "X-Real-IP: 198.51.100.7",
+        "X-Scheme: https",
+        "X-Forwarded-Scheme: https",
+        "X-Original-Forwarded-For: 10.0.0.1",
+        "X-Request-ID: order-17",
+        "Proxy: http://b.test",
+        "Forwarded: for=198.51.100.7",
+        "Via: 1.1 b",
+        "X-Empty:",
+        "X-Name: é",
+        "X-Tab: a\tb",
+        "X-Large: " + "a" * 7000,
+        "Cookie: a=1; b=2",
+        "Range: bytes=0-1",
+        "Keep-Alive: 5",
+        "Accept-Encoding: gzip",
+        "Authorization: Bearer a",
+        "Connection: close",
+        "If-None-Match: *",
     ):
         case.ask("/", header)
     case.ask("/", "Cookie: a=1", "Cookie: b=2", "X-Twice: 1", "X-Twice: 2")
@@ -343,20 +344,16 @@ def _access(case: Scenario) -> None:
         cors_max_age="60",
     )
     for origin in (
-        *(
-            "https://shop.example",
-            "https://SHOP.example",
-            "https://shop.example:1",
-            "http://shop.example",
-            "app://local",
-        ),
-        *(
-            "https://a.b.example:8443",
-            "https://a.a.b.example:8443",
-            "https://b.example:8443",
-            "https://a.b.example",
-            "null",
-        ),
+        "https://shop.example",
+        "https://SHOP.example",
+        "https://shop.example:1",
+        "http://shop.example",
+        "app://local",
+        "https://a.b.example:8443",
+        "https://a.a.b.example:8443",
+        "https://b.example:8443",
+        "https://a.b.example",
+        "null",
     ):
         for method in ("GET", "OPTIONS"):
             case.ask(

@@ -156,9 +156,18 @@ class BareLab:
         }
         (disk / "host.json").write_text(json.dumps(description))
         argv = [
-            *("nsenter", f"--net=/run/netns/{topology.namespace(host)}"),
-            *("unshare", "--mount", "--uts", "--ipc", "--pid", "--cgroup", "--fork"),
-            *(sys.executable, "-P", str(Path(__file__).with_name("bare_host_init.py")), str(disk / "host.json")),
+            "nsenter",
+            f"--net=/run/netns/{topology.namespace(host)}",
+            "unshare",
+            "--mount",
+            "--uts",
+            "--ipc",
+            "--pid",
+            "--cgroup",
+            "--fork",
+            sys.executable,
+            *("-P", str(Path(__file__).with_name("bare_host_init.py"))),
+            str(disk / "host.json"),
         ]
         hosts.start(argv, group, disk / "console.log", everywhere=True)
 

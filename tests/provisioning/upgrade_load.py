@@ -60,7 +60,10 @@ class Applications:
         policy = {"podSelector": {"matchLabels": {"app": "web"}}, "ingress": [{"ports": [{"port": 8080}]}]}
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "32Mi"}}}
         objects = [
-            *(web, servers, *idle, _ingress(WEBSITE)),
+            web,
+            servers,
+            *idle,
+            _ingress(WEBSITE),
             _object("networking.k8s.io/v1", "NetworkPolicy", "web", spec=policy),
             _object("v1", "Secret", "password", stringData={"password": "secret\n"}),
             *(_object("v1", "PersistentVolumeClaim", node.name, spec=claim) for node in self.nodes),

@@ -19,8 +19,27 @@ PATH = Path(__file__).resolve().parents[2] / "sdk" / "steersman" / "_blocking.py
 NOT_GENERATED = ("connect", "acting_as", "over", "exec", "attach")
 # These were released with `**options`, and still pass unknown keywords on, for example to a subclass of AsyncClient.
 FORWARD_KEYWORDS = (
-    *("apply", "batch", "changes", "cluster_status", "copy_from", "copy_to", "create", "create_join_token", "delete"),
-    *("get", "history", "list", "moment", "patch", "problems", "run", "trace", "undo", "update", "watch", "why"),
+    "apply",
+    "batch",
+    "changes",
+    "cluster_status",
+    "copy_from",
+    "copy_to",
+    "create",
+    "create_join_token",
+    "delete",
+    "get",
+    "history",
+    "list",
+    "moment",
+    "patch",
+    "problems",
+    "run",
+    "trace",
+    "undo",
+    "update",
+    "watch",
+    "why",
     "why_url",
 )
 NO_OPTIONS = '''class NoOptions(TypedDict):

@@ -23,8 +23,22 @@ SDK = Path(__file__).resolve().parents[2] / "sdk"
 MAIN_MODULES = tuple(
     f"steersman.{name}"
     for name in (
-        *("client", "sync", "models", "cache", "errors", "config", "streams", "quantity", "selectors"),
-        *("controller", "policies", "testing", "simulation", "answers", "traces", "undoing"),
+        "client",
+        "sync",
+        "models",
+        "cache",
+        "errors",
+        "config",
+        "streams",
+        "quantity",
+        "selectors",
+        "controller",
+        "policies",
+        "testing",
+        "simulation",
+        "answers",
+        "traces",
+        "undoing",
     )
 )
 TYPES = "steersman.types."

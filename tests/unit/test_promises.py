@@ -22,8 +22,19 @@ PAGES = sorted(
     }
 )
 SOURCE_DIRECTORIES = (
-    *("ansible", "bench", "cli", "common", "control", "examples", "installer"),
-    *("lab", "monitoring", "net", "node", "proto", "scripts"),
+    "ansible",
+    "bench",
+    "cli",
+    "common",
+    "control",
+    "examples",
+    "installer",
+    "lab",
+    "monitoring",
+    "net",
+    "node",
+    "proto",
+    "scripts",
 )
 SOURCE_SUFFIXES = ("", ".j2", ".js", ".proto", ".py", ".sh", ".toml", ".yaml", ".yml")
 TOP_LEVEL = "|".join((*SOURCE_DIRECTORIES, "docs", "sdk", "tests"))

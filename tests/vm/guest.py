@@ -174,16 +174,26 @@ class Guest:
     def switch_on(self) -> None:
         forwards = [f"hostfwd=tcp:127.0.0.1:{outer}-:{inner}" for outer, inner in FORWARDED_PORTS.items()]
         self.world.run(
-            *("qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot", "-daemonize"),
-            *("-accel", "tcg", "-cpu", "Nehalem"),  # x86-64-v2: what NumPy needs, and quick to emulate
+            "qemu-system-x86_64",
+            "-nodefaults",
+            *("-display", "none"),
+            "-no-reboot",
+            "-daemonize",
+            *("-accel", "tcg"),
+            *("-cpu", "Nehalem"),  # x86-64-v2: what NumPy needs, and quick to emulate
             # A busy guest's clock counts instructions, 4 ns each. Its timeouts then do not depend on this machine's load.
             *("-icount", "shift=2"),
             *("-smp", "1"),  # emulating two CPUs costs more than it gains on a busy machine
-            *("-m", str(MEMORY_MIB), "-pidfile", self._pid_file, "-serial", f"file:{self.console}"),
-            *("-vga", "std", "-device", "virtio-rng-pci", "-monitor", f"unix:{self._monitor},server,nowait"),
+            *("-m", str(MEMORY_MIB)),
+            *("-pidfile", self._pid_file),
+            *("-serial", f"file:{self.console}"),
+            *("-vga", "std"),
+            *("-device", "virtio-rng-pci"),
+            *("-monitor", f"unix:{self._monitor},server,nowait"),
             *("-drive", f"file={self._disk},if=virtio,cache=unsafe"),
             *("-drive", f"file={self._seed},if=virtio,format=raw,readonly=on"),
-            *("-net", "nic,model=virtio-net-pci", "-net", f"user,ipv6=off,{','.join(forwards)}"),  # on hub 0
+            *("-net", "nic,model=virtio-net-pci"),
+            *("-net", f"user,ipv6=off,{','.join(forwards)}"),  # on hub 0
         )
 
         def booted() -> bool:
@@ -202,8 +212,9 @@ class Guest:
 
     def monitor(self, command: str) -> str:
         """Run a command of QEMU's monitor, such as `stop`, `cont`, `savevm NAME` or `loadvm NAME`."""
-        for user in (USER, "root") if command.startswith("loadvm") else ():
-            self.log_out(user)
+        if command.startswith("loadvm"):
+            for user in (USER, "root"):
+                self.log_out(user)
         output = b""
         with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(str(self._monitor))

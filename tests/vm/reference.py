@@ -45,8 +45,18 @@ MACHINE = Machine(
     script=REPACKAGE_CONTAINERD,
     # What scripts/setup and the installer may ask for. Debian's containerd and runc would replace containerd.io.
     offered=(
-        *("busybox-static", "catatonit", "conntrack", "containerd", "crun", "iproute2", "isal", "nftables", "pigz"),
-        *("restic", "runc", "slirp4netns"),
+        "busybox-static",
+        "catatonit",
+        "conntrack",
+        "containerd",
+        "crun",
+        "iproute2",
+        "isal",
+        "nftables",
+        "pigz",
+        "restic",
+        "runc",
+        "slirp4netns",
     ),
     prepare=PREPARE,
 )

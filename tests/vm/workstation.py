@@ -15,8 +15,16 @@ from tests.vm.cache import ROOT, run
 from tests.vm.guest import PATIENCE_S, SSH, running_pid, stream, wait_for
 
 PACKAGES = (
-    *("dbus", "dnsmasq-base", "docker-registry", "iptables", "libvirt-clients", "libvirt-daemon"),
-    *("libvirt-daemon-driver-qemu", "vagrant", "vagrant-libvirt", "zstd"),
+    "dbus",
+    "dnsmasq-base",
+    "docker-registry",
+    "iptables",
+    "libvirt-clients",
+    "libvirt-daemon",
+    "libvirt-daemon-driver-qemu",
+    "vagrant",
+    "vagrant-libvirt",
+    "zstd",
 )
 PROGRAMS = ("vagrant", "ruby", "bsdtar", "curl", "ssh", "qemu-img", "virsh")
 NETWORK = "192.168.56"
@@ -78,11 +86,19 @@ class Workstation:
         """The command line that runs `argv`, which may start with variables, in the checkout."""
         pid = self.pid()
         return [
-            *("nsenter", f"--target={pid}", "--net", "--mount", "--uts", f"--pid=/proc/{pid}/ns/pid_for_children"),
-            *("env", f"--chdir={self.checkout}", f"HOME={self.home}", "LIBVIRT_DEFAULT_URI=qemu:///system"),
+            "nsenter",
+            f"--target={pid}",
+            "--net",
+            "--mount",
+            "--uts",
+            f"--pid=/proc/{pid}/ns/pid_for_children",
+            "env",
+            f"--chdir={self.checkout}",
+            *(f"HOME={self.home}", "LIBVIRT_DEFAULT_URI=qemu:///system"),
             *(f"VAGRANT_HOME={self.home}/.vagrant.d", f"VAGRANT_DOTFILE_PATH={self._machines.parent}"),
             *(f"STEERSMAN_CONFIG={self.credentials}/config.yaml", f"KUBECONFIG={self.credentials}/kubeconfig"),
-            *("VAGRANT_CHECKPOINT_DISABLE=1", *map(str, argv)),
+            "VAGRANT_CHECKPOINT_DISABLE=1",
+            *map(str, argv),
         ]
 
     def run(self, *argv: str | Path, stdin: str = "") -> str:

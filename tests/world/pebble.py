@@ -56,8 +56,13 @@ def pebble(
     programs = (
         [
             f"{PROGRAMS}/pebble-challtestsrv",
-            *(f"-dns01={dns}", f"-management=127.0.0.1:{dns_management_port}"),
-            *(f"-defaultIPv4={validate_at[0]}", "-defaultIPv6=", "-http01=", "-https01=", "-tlsalpn01="),
+            f"-dns01={dns}",
+            f"-management=127.0.0.1:{dns_management_port}",
+            f"-defaultIPv4={validate_at[0]}",
+            "-defaultIPv6=",
+            "-http01=",
+            "-https01=",
+            "-tlsalpn01=",
         ],
         [f"{PROGRAMS}/pebble", f"-config={folder}/pebble.json", f"-dnsserver={dns}", "-strict"],
     )

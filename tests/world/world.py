@@ -127,7 +127,11 @@ class World:
         unset = {"STEERSMAN_OFFLINE", *filter(FOREIGN_VARIABLE.fullmatch, os.environ)}
         variables = {"DOCKER_CONFIG": str(self.docker_config.parent), **(env or {})}
         return [
-            *("nsenter", f"--target={pid}", "--net", "--mount", "env", f"--chdir={cwd or Path.cwd()}"),
+            "nsenter",
+            f"--target={pid}",
+            "--net",
+            *("--mount", "env"),
+            f"--chdir={cwd or Path.cwd()}",
             *(f"--unset={name}" for name in sorted(unset)),
             *(f"{name}={value}" for name, value in variables.items()),
             *map(str, argv),

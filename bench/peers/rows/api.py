@@ -74,8 +74,10 @@ def _helm(system: KubernetesApi, size: Size) -> tuple[float, ...]:
     chart = host.write("chart/Chart.yaml", "{apiVersion: v2, name: bench, version: 1.0.0}").parent
     host.write("chart/templates/objects.yaml", "\n---\n".join(map(json.dumps, _application(size.chart_objects))))
     helm = (
-        *("env", f"HOME={host.directory}", "helm", f"--kubeconfig={system.kubeconfig}"),
-        *(f"--qps={QPS}", f"--burst-limit={BURST}"),
+        *("env", f"HOME={host.directory}", "helm"),
+        f"--kubeconfig={system.kubeconfig}",
+        f"--qps={QPS}",
+        f"--burst-limit={BURST}",
     )
     durations = []
     for namespace in (f"helm-{number}" for number in range(size.rounds)):

@@ -58,8 +58,16 @@ cluster.local:53 {{
 class Kubernetes(KubernetesApi):
     name = "kubernetes"
     programs = (
-        *("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "coredns"),
-        *("containerd", "/usr/lib/cni/bridge", "kubectl"),
+        "etcd",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kubelet",
+        "kube-proxy",
+        "coredns",
+        "containerd",
+        "/usr/lib/cni/bridge",
+        "kubectl",
     )
 
     def start(self) -> None:
@@ -72,12 +80,19 @@ class Kubernetes(KubernetesApi):
         host.start("etcd", "etcd", "--data-dir=/var/lib/etcd")
         host.start(
             "kube-apiserver",
-            *("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--advertise-address={ADDRESS}"),
-            *(f"--tls-cert-file={self.server_certificate}", f"--tls-private-key-file={self.server_key}"),
-            *(f"--client-ca-file={self.ca}", "--authorization-mode=Node,RBAC"),
-            *(f"--service-account-key-file={self.server_certificate}", "--service-account-issuer=https://bench"),
-            *(f"--service-account-signing-key-file={self.server_key}", "--service-cluster-ip-range=10.96.0.0/16"),
-            *(f"--kubelet-client-certificate={self.certificate}", f"--kubelet-client-key={self.key}"),
+            "kube-apiserver",
+            "--etcd-servers=http://127.0.0.1:2379",
+            f"--advertise-address={ADDRESS}",
+            f"--tls-cert-file={self.server_certificate}",
+            f"--tls-private-key-file={self.server_key}",
+            f"--client-ca-file={self.ca}",
+            "--authorization-mode=Node,RBAC",
+            f"--service-account-key-file={self.server_certificate}",
+            "--service-account-issuer=https://bench",
+            f"--service-account-signing-key-file={self.server_key}",
+            "--service-cluster-ip-range=10.96.0.0/16",
+            f"--kubelet-client-certificate={self.certificate}",
+            f"--kubelet-client-key={self.key}",
             "--kubelet-preferred-address-types=InternalIP",
         )
         host.wait_for(lambda: self.get("/api/v1/namespaces/default/services/kubernetes"), "kube-apiserver answers")
@@ -86,7 +101,10 @@ class Kubernetes(KubernetesApi):
         host.start("kube-scheduler", "kube-scheduler", *client, *alone)
         host.start(
             "kube-controller-manager",
-            *("kube-controller-manager", *client, *alone, f"--root-ca-file={self.ca}"),
+            "kube-controller-manager",
+            *client,
+            *alone,
+            f"--root-ca-file={self.ca}",
             f"--service-account-private-key-file={self.server_key}",
         )
 
@@ -100,12 +118,20 @@ class Kubernetes(KubernetesApi):
         node = (f"--kubeconfig={self.kubeconfig}", f"--hostname-override={NAME}")
         host.start(
             "kubelet",
-            *("kubelet", *node, f"--node-ip={ADDRESS}", "--config", host.write("kubelet.json", json.dumps(kubelet))),
+            "kubelet",
+            *node,
+            f"--node-ip={ADDRESS}",
+            *("--config", host.write("kubelet.json", json.dumps(kubelet))),
         )
         host.start(
             "kube-proxy",
-            *("kube-proxy", *node, "--proxy-mode=nftables", f"--kube-api-qps={QPS}", f"--kube-api-burst={BURST}"),
-            *("--conntrack-max-per-core=0", "--oom-score-adj=0"),
+            "kube-proxy",
+            *node,
+            "--proxy-mode=nftables",
+            f"--kube-api-qps={QPS}",
+            f"--kube-api-burst={BURST}",
+            "--conntrack-max-per-core=0",
+            "--oom-score-adj=0",
         )
         corefile = host.write("Corefile", COREFILE.format(address=ADDRESS, kubeconfig=self.kubeconfig))
         host.start("coredns", "coredns", "-conf", corefile)

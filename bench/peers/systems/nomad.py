@@ -26,8 +26,12 @@ class Nomad(System):
     def __init__(self, host: Host) -> None:
         super().__init__(host)
         self._nomad = (
-            *("env", f"NOMAD_ADDR=https://127.0.0.1:{self.port}", f"NOMAD_CACERT={self.ca}"),
-            *(f"NOMAD_CLIENT_CERT={self.certificate}", f"NOMAD_CLIENT_KEY={self.key}", "nomad"),
+            "env",
+            f"NOMAD_ADDR=https://127.0.0.1:{self.port}",
+            f"NOMAD_CACERT={self.ca}",
+            f"NOMAD_CLIENT_CERT={self.certificate}",
+            f"NOMAD_CLIENT_KEY={self.key}",
+            "nomad",
         )
 
     def start(self) -> None:

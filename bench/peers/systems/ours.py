@@ -21,10 +21,14 @@ class Steersman(KubernetesApi):
         self.start_member(f"--initial-join-token-file={token}")
         host.start(
             "steer-node",
-            *("env", *(f"{name}={value}" for name, value in EVICTION.items())),
+            "env",
+            *(f"{name}={value}" for name, value in EVICTION.items()),
             *steersman_servers.command("steer-node", "run", "--name", NAME, "--address", ADDRESS),
-            *("--server", f"{ADDRESS}:7443", "--token-file", token, "--ca-hash", self.authority.hash),
-            *("--data-dir", "/var/lib/steersman/node", "--containerd", "/run/containerd/containerd.sock"),
+            *("--server", f"{ADDRESS}:7443"),
+            *("--token-file", token),
+            *("--ca-hash", self.authority.hash),
+            *("--data-dir", "/var/lib/steersman/node"),
+            *("--containerd", "/run/containerd/containerd.sock"),
         )
         self.wait_until_ready()
 
@@ -32,10 +36,13 @@ class Steersman(KubernetesApi):
         self.host.start(
             "steer-control",
             *steersman_servers.command("steer-control", "run", "--name", "control-1"),
-            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki),
+            *("--data-dir", "/var/lib/steersman/control"),
+            *("--pki-dir", self.pki),
             *flags,
-            *("--raft-listen", f"{ADDRESS}:7444", "--advertise-grpc", f"{ADDRESS}:7443"),
-            *("--grpc-listen", "0.0.0.0:7443", "--rest-listen", f"0.0.0.0:{self.port}"),
+            *("--raft-listen", f"{ADDRESS}:7444"),
+            *("--advertise-grpc", f"{ADDRESS}:7443"),
+            *("--grpc-listen", "0.0.0.0:7443"),
+            *("--rest-listen", f"0.0.0.0:{self.port}"),
         )
 
     def version(self) -> str:

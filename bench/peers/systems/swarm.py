@@ -30,15 +30,24 @@ class Swarm(System):
     def __init__(self, host: Host) -> None:
         super().__init__(host)
         self._docker = (
-            *("docker", f"--config={host.directory / 'client'}", f"--host=tcp://127.0.0.1:{self.port}", "--tlsverify"),
-            *(f"--tlscacert={self.ca}", f"--tlscert={self.certificate}", f"--tlskey={self.key}"),
+            "docker",
+            f"--config={host.directory / 'client'}",
+            f"--host=tcp://127.0.0.1:{self.port}",
+            "--tlsverify",
+            f"--tlscacert={self.ca}",
+            f"--tlscert={self.certificate}",
+            f"--tlskey={self.key}",
         )
 
     def start(self) -> None:
         self.host.start(
             "dockerd",
-            *(*dockerd(self.host), f"--host=tcp://127.0.0.1:{self.port}", "--tlsverify", f"--tlscacert={self.ca}"),
-            *(f"--tlscert={self.server_certificate}", f"--tlskey={self.server_key}"),
+            *dockerd(self.host),
+            f"--host=tcp://127.0.0.1:{self.port}",
+            "--tlsverify",
+            f"--tlscacert={self.ca}",
+            f"--tlscert={self.server_certificate}",
+            f"--tlskey={self.server_key}",
         )
         self.host.wait_for(self.version, "dockerd answers")
         run(*self._docker, "swarm", "init", f"--advertise-addr={ADDRESS}")
@@ -49,9 +58,17 @@ class Swarm(System):
 
     def deploy(self, replicas: int, image: str) -> None:
         run(
-            *(*self._docker, "service", "create", "--detach", "--name=work", f"--replicas={replicas}"),
-            *("--network=work", "--endpoint-mode=dnsrr"),  # a virtual IP needs IPVS, which not every kernel has
-            *(f"--update-parallelism={UPDATE_PARALLELISM}", "--update-monitor=1ms", "--env=VERSION=1", image),
+            *self._docker,
+            *("service", "create"),
+            "--detach",
+            "--name=work",
+            f"--replicas={replicas}",
+            "--network=work",
+            "--endpoint-mode=dnsrr",  # a virtual IP needs IPVS, which not every kernel has
+            f"--update-parallelism={UPDATE_PARALLELISM}",
+            "--update-monitor=1ms",
+            "--env=VERSION=1",
+            image,
         )
         self._wait_for_tasks(replicas, "1")
 

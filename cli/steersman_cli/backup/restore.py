@@ -306,11 +306,12 @@ class Restorer:
         # A cluster-wide owner, and the external resources that a status names, belong to the original.
         owners = _by_uid([*documents, *cluster_wide] if into == name else documents)
         await self._restore_objects(documents, owners, with_status=into == name)
-        for document in objects.cluster_wide_dependencies(self._objects, name) if into == name else ():
-            if await self._writer.current(document) is None:
-                self._progress.warn(
-                    f"{objects.display_name(document)} is cluster-wide, so it is not restored. The application may need it"
-                )
+        if into == name:
+            for document in objects.cluster_wide_dependencies(self._objects, name):
+                if await self._writer.current(document) is None:
+                    self._progress.warn(
+                        f"{objects.display_name(document)} is cluster-wide, so it is not restored. The application may need it"
+                    )
         self._outcome.failed += [
             Omission(entry.what, f"the backup failed to save them ({entry.reason}): also restore an older backup")
             for entry in self._backup.manifest.failed

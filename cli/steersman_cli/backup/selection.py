@@ -119,15 +119,16 @@ def _stands_alone(volume: Volume) -> bool:
 def _add(groups: list[Group], new: Group) -> None:
     """Add a group, and merge it with the groups that share a pod with it."""
     uids = {pod.uid for pod in new.pods}
-    for other in [] if _stands_alone(new.volumes[0]) else list(groups):
-        if (
-            other.node == new.node
-            and not _stands_alone(other.volumes[0])
-            and any(pod.uid in uids for pod in other.pods)
-        ):
-            groups.remove(other)
-            new.volumes[:0] = other.volumes
-            new.pods += [pod for pod in other.pods if pod.uid not in uids]
+    if not _stands_alone(new.volumes[0]):
+        for other in list(groups):
+            if (
+                other.node == new.node
+                and not _stands_alone(other.volumes[0])
+                and any(pod.uid in uids for pod in other.pods)
+            ):
+                groups.remove(other)
+                new.volumes[:0] = other.volumes
+                new.pods += [pod for pod in other.pods if pod.uid not in uids]
     groups.append(new)
 
 

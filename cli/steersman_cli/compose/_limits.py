@@ -163,7 +163,9 @@ def _values(node: Any, key: str) -> list[Any]:
 def _port_count(service: Any) -> int:
     count = 0
     for ports in _values(service, "ports"):
-        for port in ports.value if isinstance(ports, yaml.SequenceNode) else ():
+        if not isinstance(ports, yaml.SequenceNode):
+            continue
+        for port in ports.value:
             span = _RANGE.search(port.value) if isinstance(port, yaml.ScalarNode) else None
             count += max(int(span[2]) - int(span[1]), 0) + 1 if span else 1
     return count

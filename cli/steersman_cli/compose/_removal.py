@@ -80,10 +80,11 @@ class Remover:
         while pods := [
             pod for pod in (await self._client.list(Pod, self._namespace, labels=labels)).items if not pod.finished
         ]:
-            for pod in pods if grace is not None else ():
-                # A grace period of 0 would remove the pod before its container has stopped.
-                if pod.deleting and (pod.metadata.deletion_grace_period_seconds or 0) > max(1, grace or 0):
-                    await self.delete("pods", pod.name, grace=max(1, grace or 0))
+            if grace is not None:
+                for pod in pods:
+                    # A grace period of 0 would remove the pod before its container has stopped.
+                    if pod.deleting and (pod.metadata.deletion_grace_period_seconds or 0) > max(1, grace or 0):
+                        await self.delete("pods", pod.name, grace=max(1, grace or 0))
             if not await self._client.pause(POLL_S):
                 return  # in a simulation, nothing changes any more
 

@@ -92,12 +92,13 @@ class ProjectRunner:
                 conversion, project, name, existing[name], options if name in named else dependency_options
             )
         }
-        for name in () if options.no_recreate else legacy:
-            if name not in retained and _legacy.loses_restarts(existing[name].workload, project.services[name]):
-                self._say(
-                    f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
-                    "Add `restart: unless-stopped` to keep restarting it"
-                )
+        if not options.no_recreate:
+            for name in legacy:
+                if name not in retained and _legacy.loses_restarts(existing[name].workload, project.services[name]):
+                    self._say(
+                        f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
+                        "Add `restart: unless-stopped` to keep restarting it"
+                    )
         await self._check_owners(
             [*conversion.shared, *(item for name in order for item in conversion.services[name])], existing
         )

@@ -80,8 +80,9 @@ class ClusterRegistry:
     def of(cls, cluster: ClusterConfig) -> ClusterRegistry:
         """The registry of a cluster. Raises ConfigError."""
         impersonation: dict[str, list[str]] = {}
-        for name, value in cluster.login.impersonation if cluster.login else ():
-            impersonation.setdefault(name, []).append(value)
+        if cluster.login:
+            for name, value in cluster.login.impersonation:
+                impersonation.setdefault(name, []).append(value)
         server_name = cluster.login.server_name if cluster.login else ""
         headers = https.token_header(cluster) | impersonation
         tls = https.tls_context(cluster)

@@ -18,11 +18,22 @@ PROXY_VARIABLES: Final = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY",
 TRUST_VARIABLES: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
 # Where `docker login` keeps credentials, and what its credential helpers need to reach a keyring or a cloud account.
 LOGIN_VARIABLES: Final = (
-    *("DOCKER_CONFIG", "REGISTRY_AUTH_FILE", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "DBUS_SESSION_BUS_ADDRESS"),
-    *("GNUPGHOME", "PASSWORD_STORE_DIR", "AWS_PROFILE", "CLOUDSDK_CONFIG", "WSL_INTEROP", "PATH"),
+    "DOCKER_CONFIG",
+    "REGISTRY_AUTH_FILE",
+    "XDG_RUNTIME_DIR",
+    "XDG_CONFIG_HOME",
+    "DBUS_SESSION_BUS_ADDRESS",
+    "GNUPGHOME",
+    "PASSWORD_STORE_DIR",
+    "AWS_PROFILE",
+    "CLOUDSDK_CONFIG",
+    "WSL_INTEROP",
+    "PATH",
 )
 VARIABLES: Final = (
-    *("STEERSMAN_CONFIG", "STEERSMAN_OFFLINE", "KUBECONFIG"),
+    "STEERSMAN_CONFIG",
+    "STEERSMAN_OFFLINE",
+    "KUBECONFIG",
     *PROXY_VARIABLES,
     *TRUST_VARIABLES,
     *LOGIN_VARIABLES,

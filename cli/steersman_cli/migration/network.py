@@ -58,7 +58,9 @@ def plan_network(plan: Plan) -> None:
         if not enabled and any(finding.effect == foreign.CLOSED for finding in foreign.problems(document, installed)):
             plan.drop(Level.PROBLEM, document, "is left out, because this cluster would ignore its access restrictions")
     _check_global_middlewares(plan)
-    for document in plan.source.objects if plan.namespaces else ():
+    if not plan.namespaces:
+        return
+    for document in plan.source.objects:
         if document["kind"] in SYSTEM_SETTINGS and namespace(document) not in plan.namespaces:
             for finding in foreign.problems(document, installed):
                 plan.note(Level.WARNING, document, finding.message)

@@ -49,7 +49,9 @@ class _Recorder:
                 raise
             level = Level.BLOCKER if core_kind(document) in (CLAIM, "PersistentVolume", "Namespace") else Level.PROBLEM
             self._plan.drop(level, document, f"this cluster refuses it: {error.message}")
-        for warning in () if is_history(document) else self.warnings:
+        if is_history(document):
+            return
+        for warning in self.warnings:
             self._plan.note(Level.WARNING, document, warning)
 
 

@@ -200,9 +200,12 @@ def _namespaces_with_access(source: Inventory, *verbs: str) -> dict[str, set[str
     access = defaultdict[str, set[str]](set)
     for binding in source.of_kind(*BINDINGS):
         for role in _roles_of(source, binding):
-            for rule in () if "kubernetes.io/bootstrapping" in labels_of(role) else role.get("rules") or ():
-                for group in rule.get("apiGroups", ()) if {"*", *verbs} & set(rule["verbs"]) else ():
-                    access[group].update(objects.field_values(binding.get("subjects"), "namespace"))
+            if "kubernetes.io/bootstrapping" in labels_of(role):
+                continue
+            for rule in role.get("rules") or ():
+                if {"*", *verbs} & set(rule["verbs"]):
+                    for group in rule.get("apiGroups", ()):
+                        access[group].update(objects.field_values(binding.get("subjects"), "namespace"))
     return access
 
 

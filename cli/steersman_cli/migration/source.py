@@ -101,8 +101,11 @@ class Source:
         metadata, (group, kind) = document["metadata"], group_and_kind(document)
         patch = patch | {"metadata": {**patch.get("metadata", {}), "uid": metadata["uid"]}}
         await self.run(
-            *("patch", f"{kind}.{group}".rstrip("."), metadata["name"], f"--namespace={metadata['namespace']}"),
-            *("--type=merge", f"--field-manager={FIELD_MANAGER}", f"--patch={json.dumps(patch)}"),
+            *("patch", f"{kind}.{group}".rstrip("."), metadata["name"]),
+            f"--namespace={metadata['namespace']}",
+            "--type=merge",
+            f"--field-manager={FIELD_MANAGER}",
+            f"--patch={json.dumps(patch)}",
         )
 
 

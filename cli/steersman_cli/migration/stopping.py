@@ -115,9 +115,9 @@ def original(document: Document) -> Document:
         identity(e): e for e in document["metadata"].get("managedFields", ()) if e.get("manager") != FIELD_MANAGER
     }
     for change in _record(document):
-        for entry in (
-            change["managers"] if _get(document, change["path"]) in (change["before"], change["after"]) else ()
-        ):
+        if _get(document, change["path"]) not in (change["before"], change["after"]):
+            continue
+        for entry in change["managers"]:
             entries[identity(entry)] = merge_patch(entry, entries.get(identity(entry), {}))
     metadata = {"annotations": {STOPPED: None}, "managedFields": list(entries.values())}
     restored: Document = merge_patch(document, start_patch(document) | {"metadata": metadata})

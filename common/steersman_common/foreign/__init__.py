@@ -89,9 +89,10 @@ def _findings(manifest: Manifest) -> Iterator[Finding]:
         problem = f"{kind} {namespace}/{name} {PHRASES[IGNORED].format(project=project)}"
         yield Finding(project, IGNORED, name, problem, remedy)
     yield from _keys(kind, metadata)
-    for template in fields.pod_templates(manifest) if kind in fields.WORKLOADS else ():
-        for pod_metadata in fields.select(template, "metadata"):
-            yield from _keys("Pod", pod_metadata)
+    if kind in fields.WORKLOADS:
+        for template in fields.pod_templates(manifest):
+            for pod_metadata in fields.select(template, "metadata"):
+                yield from _keys("Pod", pod_metadata)
     if kind in fields.RULES:
         yield from fields.RULES[kind](manifest)
 

@@ -189,7 +189,9 @@ def _config_map(config_map: Manifest) -> Iterator[Finding]:
 def _mentions(texts: Iterable[Any]) -> Iterator[Finding]:
     """Search an application's configuration for the patterns in `MENTIONS`. Yield each project's first match."""
     content, projects = "\n".join(map(str, texts)), set()
-    for project, pattern, effect, problem, remedy in MENTIONS if content else ():
+    if not content:
+        return
+    for project, pattern, effect, problem, remedy in MENTIONS:
         if project not in projects and (match := pattern.search(content)):
             projects.add(project)
             yield Finding(project, effect, match[0], problem.format(match[0]), remedy)

@@ -315,7 +315,9 @@ class Issuer:
         for secret, reasons in problems.items():
             request = self._requests[secret]
             message = f"Secret {request.name}: {'; '.join(reasons)}"
-            for obj in request.objects.values() if reasons else ():
+            if not reasons:
+                continue
+            for obj in request.objects.values():
                 if self._reported.get((secret, obj.uid)) != message:
                     self._events.record(
                         reference(obj), "Warning", FAILED, message, annotations={EVENT_SECRET: request.name}

@@ -58,7 +58,9 @@ def refuse_takeovers(
         elif entry.own is not None and entry.conflict is None:
             new[entry.route_table, entry.domain] = entry
     tables = by_table(established)
-    for route, attachment in routes if new else ():
+    if not new:
+        return
+    for route, attachment in routes:
         for entry, domains in attachment.listeners:
             table = tables.get(entry.route_table)
             for domain in (domain for domain in domains if table and table.listener_of(domain) == entry.domain):

@@ -238,11 +238,12 @@ def _validate(entry: ListenerState, references: References) -> None:
     if entry.carries_http:
         _validate_clients(entry, references)
     certificates = []
-    for ref in listener.tls.certificate_refs if listener.tls is not None else ():
-        try:
-            certificates.append(references.certificate(ref, entry.owner.KIND, entry.owner.namespace))
-        except Problem as problem:
-            entry.unresolved = entry.unresolved or problem
+    if listener.tls is not None:
+        for ref in listener.tls.certificate_refs:
+            try:
+                certificates.append(references.certificate(ref, entry.owner.KIND, entry.owner.namespace))
+            except Problem as problem:
+                entry.unresolved = entry.unresolved or problem
     entry.certificates = tuple(certificates)
     if not certificates and entry.unresolved is None:
         entry.unresolved = Problem(

@@ -20,11 +20,23 @@ OBJECT_KEY: Final = Syntax(re.compile(r"[-a-z0-9]{1,63}/[a-z0-9][-.a-z0-9]{0,252
 # Keys that set the default of an annotation.
 ANNOTATION_DEFAULTS: Final = frozenset(
     (
-        *("ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "denylist-source-range", "proxy-body-size"),
-        *("proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"),
-        *("proxy-next-upstream", "proxy-next-upstream-tries"),
-        *("global-auth-url", "global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param"),
-        *("global-auth-response-headers", "global-auth-request-redirect", "global-auth-always-set-cookie"),
+        "ssl-redirect",
+        "force-ssl-redirect",
+        "whitelist-source-range",
+        "denylist-source-range",
+        "proxy-body-size",
+        "proxy-connect-timeout",
+        "proxy-read-timeout",
+        "proxy-send-timeout",
+        "proxy-next-upstream",
+        "proxy-next-upstream-tries",
+        "global-auth-url",
+        "global-auth-method",
+        "global-auth-signin",
+        "global-auth-signin-redirect-param",
+        "global-auth-response-headers",
+        "global-auth-request-redirect",
+        "global-auth-always-set-cookie",
     )
 )
 # Keys that tune nginx's processes and buffers, or that only its controller reads.

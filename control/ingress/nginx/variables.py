@@ -16,9 +16,22 @@ VARIABLE: Final = re.compile(r"\$(?:\{(\w+)\}|([0-9])|(\w+))", re.ASCII)
 HOSTS: Final = ("${host}", "${http_host}", "${best_http_host}")
 OF_REQUESTS: Final = frozenset(
     (
-        *("scheme", "pass_access_scheme", "host", "best_http_host", "server_port", "pass_port", "remote_addr"),
-        *("request_method", "request_uri", "escaped_request_uri", "uri", "args", "query_string", "is_args"),
-        *("req_id", "request_id"),
+        "scheme",
+        "pass_access_scheme",
+        "host",
+        "best_http_host",
+        "server_port",
+        "pass_port",
+        "remote_addr",
+        "request_method",
+        "request_uri",
+        "escaped_request_uri",
+        "uri",
+        "args",
+        "query_string",
+        "is_args",
+        "req_id",
+        "request_id",
     )
 )
 FAMILIES: Final = ("http_", "arg_", "cookie_")  # followed by the name of a header, query parameter or cookie

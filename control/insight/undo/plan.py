@@ -129,9 +129,10 @@ class _Planner:
         attempted = next((version for version in timeline.versions if version.revision in self._attempted), None)
         conflicting_paths: list[str] = []
         reverted = current = fields.user_fields(resource, now)
-        for edit in () if attempted else reversed(edits):
-            before, after = fields.user_fields(resource, edit.before), fields.user_fields(resource, edit.after)
-            reverted = fields.revert(before, after, reverted, conflicting_paths)
+        if not attempted:
+            for edit in reversed(edits):
+                before, after = fields.user_fields(resource, edit.before), fields.user_fields(resource, edit.after)
+                reverted = fields.revert(before, after, reverted, conflicting_paths)
         later = [version for version in timeline.versions if version.revision > writes[0].revision]
         conflicts = [
             f"{path}: {(fields.last_writer(resource, path, later) or timeline.versions[-1]).blame()}"

@@ -58,9 +58,10 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
         for condition in conditions_of(status)
         if str(condition.get("type")).endswith(FAILURES.get(str(condition.get("status")), ()))
     ]
-    for name in ("phase", "state") if isinstance(status, dict) else ():
-        if isinstance(phase := status.get(name), str) and phase.lower().startswith(FAILED_WORDS):
-            reports.append((f"has the {name} {phase}", {"reason": phase, "message": status.get("message")}))
+    if isinstance(status, dict):
+        for name in ("phase", "state"):
+            if isinstance(phase := status.get(name), str) and phase.lower().startswith(FAILED_WORDS):
+                reports.append((f"has the {name} {phase}", {"reason": phase, "message": status.get("message")}))
     is_ready = any((entry.get("type"), entry.get("status")) == ("Ready", "True") for entry in conditions_of(status))
     for state, report in sorted(reports, key=lambda entry: entry[1].get("type") == "Ready")[:3]:  # Ready only sums up
         failure = _reported(view, key, report).behind(state, *findings)

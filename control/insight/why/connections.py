@@ -52,17 +52,18 @@ def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Exp
         return
     namespaces = {namespace.name: namespace.metadata.labels for namespace in view.list(Namespace)}
     sources = [ingressproxy.address(node.spec.pod_cidr) for node in view.list(Node) if node.spec.pod_cidr]
-    for pod in view.list(Pod, service.namespace, from_labels(service.spec.selector))[:1] if len(sources) > 1 else ():
-        destination = port.protocol, target_port(pod, port), _party(pod)
-        decision = ingressproxy.decide(policies, sources[0], destination, namespaces)
-        if not decision.allowed:
-            name = decision.policy.partition("/")[2]
-            yield wrong(
-                "is served only at the nodes that run its pods",
-                f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
-                "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
-                Field("spec.ingress", "NetworkPolicy", name),
-            )
+    if len(sources) > 1:
+        for pod in view.list(Pod, service.namespace, from_labels(service.spec.selector))[:1]:
+            destination = port.protocol, target_port(pod, port), _party(pod)
+            decision = ingressproxy.decide(policies, sources[0], destination, namespaces)
+            if not decision.allowed:
+                name = decision.policy.partition("/")[2]
+                yield wrong(
+                    "is served only at the nodes that run its pods",
+                    f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
+                    "add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
+                    Field("spec.ingress", "NetworkPolicy", name),
+                )
 
 
 class Verdict(NamedTuple):

@@ -240,12 +240,13 @@ class _Container:
         if cause is Cause.NOT_FOUND:
             fix = self._set_image("push the image, or fix its name or tag", similar)
             return f"the registry has no image {image}{hint}", fix
-        for secret in self.pod.spec.image_pull_secrets if cause is Cause.DENIED else ():
-            if self.view.is_missing("Secret", namespace, secret.name):
-                template = "steer create secret docker-registry {} --docker-server SERVER"
-                template += " --docker-username USER --docker-password PASSWORD"
-                remedy = advise("create it", template, secret.name, namespace=namespace)
-                return f"its pull secret {secret.name} does not exist in namespace {namespace}", remedy
+        if cause is Cause.DENIED:
+            for secret in self.pod.spec.image_pull_secrets:
+                if self.view.is_missing("Secret", namespace, secret.name):
+                    template = "steer create secret docker-registry {} --docker-server SERVER"
+                    template += " --docker-username USER --docker-password PASSWORD"
+                    remedy = advise("create it", template, secret.name, namespace=namespace)
+                    return f"its pull secret {secret.name} does not exist in namespace {namespace}", remedy
         return pull_advice(cause, image, self.pod.spec.node_name, hint, namespace) or (
             f"image {image} can't be pulled{hint}: {message}",
             self._set_image("fix this error, or use another image"),

@@ -160,7 +160,9 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, Remedy]:
 def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, Remedy] | None:
     """The object in a terminating namespace whose deletion is stuck."""
     for resource in view.kinds():
-        for document in view.list(f"{resource.api_version}/{resource.kind}", namespace) if resource.namespaced else ():
+        if not resource.namespaced:
+            continue
+        for document in view.list(f"{resource.api_version}/{resource.kind}", namespace):
             if document["metadata"].get("deletionTimestamp"):
                 grade, cause, remedy = _blocker(view, resource, document)
                 # For a claim in use, report the pod instead.

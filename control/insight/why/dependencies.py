@@ -68,9 +68,12 @@ def other_end(view: View, pod: Pod, error: str) -> list[Field]:
         if service is None or namespace != pod.namespace or selects(service, pod):
             continue
         if _REPLY.search(error):
-            for server in services.endpoints(view, service)[:1] if service.spec.selector else ():
-                found = mentions.mentioned(view, server, error, server.spec.containers[0].name)[:2]
-                fields += (field if field.kind else Field(f"spec.{field.path}", "Pod", server.name) for field in found)
+            if service.spec.selector:
+                for server in services.endpoints(view, service)[:1]:
+                    found = mentions.mentioned(view, server, error, server.spec.containers[0].name)[:2]
+                    fields += (
+                        field if field.kind else Field(f"spec.{field.path}", "Pod", server.name) for field in found
+                    )
         elif _CONNECTION.search(error) or _UNRESOLVED.search(error):
             paths = ["externalName", "clusterIP" if service.headless else "", "ports"]
             fields += (Field(f"spec.{path}", "Service", name) for path in paths)

@@ -191,10 +191,11 @@ def owned(view: View, owner: Key) -> list[Key]:
 @per_view
 def _by_owner(view: View, namespace: str) -> dict[str, list[Key]]:
     children: dict[str, list[Key]] = {}
-    for kind in (*WORKLOADS, "Pod", "PersistentVolumeClaim", *custom_kinds(view)) if namespace else ():
-        for child, document in _existing(view, kind, namespace).items():
-            for uid in owner_uids(document):
-                children.setdefault(uid, []).append(child)
+    if namespace:
+        for kind in (*WORKLOADS, "Pod", "PersistentVolumeClaim", *custom_kinds(view)):
+            for child, document in _existing(view, kind, namespace).items():
+                for uid in owner_uids(document):
+                    children.setdefault(uid, []).append(child)
     return children
 
 

@@ -218,20 +218,21 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [port.container_port for port in ports], owners=True)
     declared = {(port.protocol, port.container_port) for port in ports}
-    for socket in reply.listening if isinstance(reply, Sockets) else ():
-        if (socket.protocol, socket.port) not in declared:
-            continue
-        if socket.container not in ("", container.name):
-            return Fault(
-                f"its port {socket.port} is in use by container {socket.container} of the same pod",
-                "the containers of a pod share one network, so give one of them another port",
-            )
-        if socket.is_cluster and socket.port == DNS_PORT:
-            continue  # see `dns_port_conflict`
-        if (socket.foreign or socket.is_cluster) and pod.spec.host_network:
-            holder = "a server of the cluster" if socket.is_cluster else socket.program or "another program"
-            text = f"its port {socket.port} is in use on node {pod.spec.node_name} by {holder}"
-            return Fault(text, "choose another port, or remove hostNetwork")
+    if isinstance(reply, Sockets):
+        for socket in reply.listening:
+            if (socket.protocol, socket.port) not in declared:
+                continue
+            if socket.container not in ("", container.name):
+                return Fault(
+                    f"its port {socket.port} is in use by container {socket.container} of the same pod",
+                    "the containers of a pod share one network, so give one of them another port",
+                )
+            if socket.is_cluster and socket.port == DNS_PORT:
+                continue  # see `dns_port_conflict`
+            if (socket.foreign or socket.is_cluster) and pod.spec.host_network:
+                holder = "a server of the cluster" if socket.is_cluster else socket.program or "another program"
+                text = f"its port {socket.port} is in use on node {pod.spec.node_name} by {holder}"
+                return Fault(text, "choose another port, or remove hostNetwork")
     return None
 
 
@@ -242,11 +243,13 @@ def dns_port_conflict(view: View, pod: Pod, container: Container, log: Sequence[
     if not pod.spec.host_network or not any(str(DNS_PORT) in ports if ports else is_declared for ports in named_ports):
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [DNS_PORT], owners=True)
-    for socket in reply.listening if isinstance(reply, Sockets) else ():
-        if socket.is_cluster:
-            return Fault(
-                f"its port {DNS_PORT} is in use on node {pod.spec.node_name} by the cluster's DNS server, at {socket.address}",
-                f"let the container listen only on the node's address {pod.status.host_ip}, or replace hostNetwork "
-                f"with hostPort: {DNS_PORT}",
-            )
+    if isinstance(reply, Sockets):
+        for socket in reply.listening:
+            if socket.is_cluster:
+                return Fault(
+                    f"its port {DNS_PORT} is in use on node {pod.spec.node_name} by the cluster's DNS server, "
+                    f"at {socket.address}",
+                    f"let the container listen only on the node's address {pod.status.host_ip}, or replace hostNetwork "
+                    f"with hostPort: {DNS_PORT}",
+                )
     return None

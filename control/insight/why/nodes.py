@@ -95,16 +95,17 @@ def _needs(budget: PodDisruptionBudget) -> str:
 def _overlap(view: View, budget: PodDisruptionBudget) -> Explanation | None:
     """Explain that another budget selects the same pod, which makes the Eviction API refuse to evict it."""
     others = [other for other in view.list(PodDisruptionBudget, budget.namespace) if other.name != budget.name]
-    for pod in view.list(Pod, budget.namespace, from_label_selector(budget.spec.selector)) if others else ():
-        for other in others:
-            if from_label_selector(other.spec.selector).matches(pod.metadata.labels):
-                return Explanation(
-                    grade=Grade.NOTE,
-                    state=f"blocks every eviction of pod {pod.name}",
-                    cause=f"PodDisruptionBudget {other.name} selects that pod too, and a pod may have only one",
-                    remedy=Fix("change one of the selectors", f"pdb/{budget.name}"),
-                    origin=label(budget.KIND, min(budget.name, other.name)),
-                )
+    if others:
+        for pod in view.list(Pod, budget.namespace, from_label_selector(budget.spec.selector)):
+            for other in others:
+                if from_label_selector(other.spec.selector).matches(pod.metadata.labels):
+                    return Explanation(
+                        grade=Grade.NOTE,
+                        state=f"blocks every eviction of pod {pod.name}",
+                        cause=f"PodDisruptionBudget {other.name} selects that pod too, and a pod may have only one",
+                        remedy=Fix("change one of the selectors", f"pdb/{budget.name}"),
+                        origin=label(budget.KIND, min(budget.name, other.name)),
+                    )
     return None
 
 

@@ -30,9 +30,24 @@ from steersman.types.core import ObjectReference
 
 # The kinds to examine. Kinds that usually cause problems come before the kinds that they affect.
 KINDS: Final = (
-    *("Node", "Namespace", "PersistentVolumeClaim"),
-    *("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "CronJob", "Job", "Pod"),
-    *("HorizontalPodAutoscaler", "PodDisruptionBudget", "Service", "Ingress", "Gateway", "HTTPRoute", "GRPCRoute"),
+    "Node",
+    "Namespace",
+    "PersistentVolumeClaim",
+    "Deployment",
+    "StatefulSet",
+    "DaemonSet",
+    "ReplicaSet",
+    "ReplicationController",
+    "CronJob",
+    "Job",
+    "Pod",
+    "HorizontalPodAutoscaler",
+    "PodDisruptionBudget",
+    "Service",
+    "Ingress",
+    "Gateway",
+    "HTTPRoute",
+    "GRPCRoute",
 )
 BATCH: Final = 16  # objects whose questions are asked together
 SHARED_ORIGINS: Final = ("node/", "namespace/")  # their consequences can be in any namespace

@@ -70,10 +70,11 @@ def _origin(view: View, place: Place) -> Place:
     """Follow a field of a generated object back to the template, or to the LimitRange, that it comes from."""
     key, path, value = place
     kind, (workload, prefix) = key.resource.kind, graph.template_of(view, key)
-    for owner in graph.listed_keys(view, "StatefulSet", key.namespace) if kind == "PersistentVolumeClaim" else ():
-        for index, template in enumerate(graph.settings(view, owner).get("spec.volumeClaimTemplates") or ()):
-            if key.name.rpartition("-")[0] == f"{template['metadata']['name']}-{owner.name}":
-                return Place(owner, f"spec.volumeClaimTemplates[{index}].{path}", value)
+    if kind == "PersistentVolumeClaim":
+        for owner in graph.listed_keys(view, "StatefulSet", key.namespace):
+            for index, template in enumerate(graph.settings(view, owner).get("spec.volumeClaimTemplates") or ()):
+                if key.name.rpartition("-")[0] == f"{template['metadata']['name']}-{owner.name}":
+                    return Place(owner, f"spec.volumeClaimTemplates[{index}].{path}", value)
     if workload == key or kind not in (*graph.WORKLOADS, "Pod"):
         return place
     path = {"Pod": prefix.removesuffix("spec"), "Job": "spec.jobTemplate."}.get(kind, "") + path

@@ -24,15 +24,20 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
     if denial := permissions.DENIAL.search(message):
         return wrong("", *permissions.reason(view, denial))
     said, cause = errors.words(message), f"the API rejects it: {message.split(' is forbidden: ', 1)[-1]}"
-    for kind in WEBHOOK_KINDS if "webhook" in said else ():
-        for key in graph.listed_keys(view, kind, ""):
-            for hook in (hook for hook in graph.last_state(view, key).get("webhooks") or () if hook["name"] in said):
-                field = Field("webhooks", kind, key.name)
-                service = "denied" not in said and hook["clientConfig"].get("service")
-                if service and (problem := services.backend_problem(view, service["namespace"], service["name"])):
-                    cause = f"the call to the webhook {hook['name']} fails because {problem.cause}"
-                    return wrong("", cause, "restore the webhook's server", field)
-                return wrong("", cause, "change the object as the message says, or contact the webhook's owner", field)
+    if "webhook" in said:
+        for kind in WEBHOOK_KINDS:
+            for key in graph.listed_keys(view, kind, ""):
+                for hook in (
+                    hook for hook in graph.last_state(view, key).get("webhooks") or () if hook["name"] in said
+                ):
+                    field = Field("webhooks", kind, key.name)
+                    service = "denied" not in said and hook["clientConfig"].get("service")
+                    if service and (problem := services.backend_problem(view, service["namespace"], service["name"])):
+                        cause = f"the call to the webhook {hook['name']} fails because {problem.cause}"
+                        return wrong("", cause, "restore the webhook's server", field)
+                    return wrong(
+                        "", cause, "change the object as the message says, or contact the webhook's owner", field
+                    )
     fields = (
         [Field("metadata.labels[pod-security.kubernetes.io/enforce]", "Namespace", namespace, if_unset=True)]
         if "PodSecurity" in said

@@ -201,9 +201,9 @@ def of_object(
         if request.route is None or request.route.name != name:
             continue
         faults += request.proxy_faults(name.split("/")[1])
-        for fault in (
-            request.response_faults(tolerated=(400, 404)) if send else ()
-        ):  # the rule's own path need not exist
+        if not send:
+            continue
+        for fault in request.response_faults(tolerated=(400, 404)):  # the rule's own path need not exist
             faults.append(replace(fault, state=f"{fault.state} for {request.url}", findings=tuple(request.steps)))
     return faults, requests
 

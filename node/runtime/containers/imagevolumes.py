@@ -58,8 +58,9 @@ class ImageVolumes:
     async def forget(self, pod_uid: str) -> None:
         """Release the layers of a pod's volumes to containerd. Raises AioRpcError."""
         home = self._home / pod_uid
-        for marker in list(home.iterdir()) if home.is_dir() else ():
-            await removal.remove_snapshot(self._client, marker.name)
+        if home.is_dir():
+            for marker in list(home.iterdir()):
+                await removal.remove_snapshot(self._client, marker.name)
         shutil.rmtree(home, ignore_errors=True)
 
 

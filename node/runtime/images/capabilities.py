@@ -43,7 +43,9 @@ def _linked_programs(root: Path, volumes: Iterable[str]) -> dict[str, Path]:
     """Find the executables with several links, by their names in the layer. No symbolic link is followed."""
     root, programs = root.resolve(), {}
     for top in {root / _relative(volume) for volume in volumes}:
-        for directory, _, names in os.walk(top) if os.path.realpath(top) == str(top) else ():
+        if os.path.realpath(top) != str(top):
+            continue
+        for directory, _, names in os.walk(top):
             for path in (Path(directory, name) for name in names):
                 status = path.lstat()
                 if stat.S_ISREG(status.st_mode) and status.st_nlink > 1 and status.st_mode & 0o111:

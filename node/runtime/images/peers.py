@@ -235,7 +235,8 @@ class SharedPull:
         has_failed_at_registry, is_resumed = not transfer.is_expected, digest in self._resumed
         if has_failed_at_registry or self._transport.closed.is_set() or not (transfer.suppliers or is_resumed):
             return False
-        for peer in () if is_resumed else transfer.suppliers:
-            self._peers.failed(peer, f"its copy of {digest} is damaged")
+        if not is_resumed:
+            for peer in transfer.suppliers:
+                self._peers.failed(peer, f"its copy of {digest} is damaged")
         transfer.suppliers, transfer.skips_peers = [], True
         return True

@@ -108,7 +108,9 @@ def _vacate_root(root: Path) -> None:
 
     Only the machine's real root may have both processes and controllers for its children. It has no `cgroup.type`.
     """
-    for pid in (root / "cgroup.procs").read_text().split() if (root / "cgroup.type").exists() else ():
+    if not (root / "cgroup.type").exists():
+        return
+    for pid in (root / "cgroup.procs").read_text().split():
         (root / ROOT_PROCESSES).mkdir(exist_ok=True)
         with contextlib.suppress(ProcessLookupError):
             (root / ROOT_PROCESSES / "cgroup.procs").write_text(pid)

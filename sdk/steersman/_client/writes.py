@@ -196,11 +196,12 @@ class Writes(Waits, Batches):
             else:
                 self._log_warnings(response.warnings)
                 results.append(write_result(response))
-        for result in results if wait and not dry_run else ():
-            if (obj := result.object) is not None and has_rollouts(obj):
-                await self.wait_for_rollout(
-                    f"apps/v1/{obj.kind}", obj.name, obj.namespace, timeout=wait_timeout(timeout)
-                )
+        if wait and not dry_run:
+            for result in results:
+                if (obj := result.object) is not None and has_rollouts(obj):
+                    await self.wait_for_rollout(
+                        f"apps/v1/{obj.kind}", obj.name, obj.namespace, timeout=wait_timeout(timeout)
+                    )
         return results
 
     async def patch(
@@ -313,7 +314,9 @@ class Writes(Waits, Batches):
         return self._decode(kind, response.object.json)
 
     def _log_warnings(self, messages: Iterable[str]) -> None:
-        for message in messages if self.lossless else ():
+        if not self.lossless:
+            return
+        for message in messages:
             log.warning("Warning: %s", message)
 
 

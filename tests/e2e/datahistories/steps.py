@@ -335,8 +335,9 @@ class History(RuleBasedStateMachine):
         """A backup and its claims in the main namespace. Users restore after something has happened."""
         while not self.backups:
             self.back_up()
-        for name in CLASSES if self.chance(0.4) else ():
-            self.fill(f"{self.namespace}/{name}")
+        if self.chance(0.4):
+            for name in CLASSES:
+                self.fill(f"{self.namespace}/{name}")
         for step in self.random.choice([[], [self.write], [self.delete], [self.delete, self.reinstall]]):
             step()
         backup = self.random.choice([*self.backups][-2:])

@@ -158,14 +158,15 @@ class Judge(ExitStack):
         (kind, name), namespace = case.target, case.application.namespace
         workloads = [document for document in case.application.documents() if document["kind"] in WORKLOADS]
         users = [workload for workload in workloads if f'"{name}"' in json.dumps(workload["spec"])] or workloads
-        for workload in () if kind in WITHOUT_RESTART or workloads[0]["kind"] == "CronJob" else users:
-            if case.restart == "rollout":
-                annotations = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
-                self._patch(workload, namespace, {"template": {"metadata": {"annotations": annotations}}})
-            else:
-                labels = workload["spec"]["selector"]["matchLabels"]
-                for pod in self._client.list("Pod", namespace, labels=labels).items:
-                    self._client.delete("Pod", pod["metadata"]["name"], namespace)
+        if not (kind in WITHOUT_RESTART or workloads[0]["kind"] == "CronJob"):
+            for workload in users:
+                if case.restart == "rollout":
+                    annotations = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
+                    self._patch(workload, namespace, {"template": {"metadata": {"annotations": annotations}}})
+                else:
+                    labels = workload["spec"]["selector"]["matchLabels"]
+                    for pod in self._client.list("Pod", namespace, labels=labels).items:
+                        self._client.delete("Pod", pod["metadata"]["name"], namespace)
         if case.has_decoy:
             field = "successfulJobsHistoryLimit" if workloads[0]["kind"] == "CronJob" else "revisionHistoryLimit"
             self._patch(workloads[0], namespace, {field: 5})

@@ -112,7 +112,10 @@ class Operator:
         self._file = self.log.open("ab")
         self._process = await asyncio.create_subprocess_exec(
             sys.executable,
-            *("-m", "kopf", "run", "--namespace", "default", str(self._folder / "operator.py")),
+            *("-m", "kopf"),
+            "run",
+            *("--namespace", "default"),
+            str(self._folder / "operator.py"),
             env={**os.environ, "KUBECONFIG": str(self._cluster.kubeconfig())},
             stdout=self._file,
             stderr=self._file,

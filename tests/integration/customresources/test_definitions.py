@@ -144,15 +144,11 @@ async def test_kubectl_sees_custom_kinds_as_its_own(cluster: Any, api: Any, tmp_
     async def run(*words: str, stdin: bytes = b"") -> str:
         process = await asyncio.create_subprocess_exec(
             kubectl,
-            *(
-                "--kubeconfig",
-                "/dev/null",
-                "--server",
-                api.base,
-                "--certificate-authority",
-                str(folder / "ca" / "ca.crt"),
-            ),
-            *("--client-certificate", str(folder / "admin.crt"), "--client-key", str(folder / "admin.key")),
+            *("--kubeconfig", "/dev/null"),
+            *("--server", api.base),
+            *("--certificate-authority", str(folder / "ca" / "ca.crt")),
+            *("--client-certificate", str(folder / "admin.crt")),
+            *("--client-key", str(folder / "admin.key")),
             *("--cache-dir", str(tmp_path)),
             *words,
             stdin=subprocess.PIPE,

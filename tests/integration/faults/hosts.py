@@ -56,9 +56,16 @@ class Host:
         assert self.how is not None
         self.disk_failed = self.switchboard.with_suffix(".fail").exists() or (self.disk / "filler").exists()
         argv = [
-            *("ip", "netns", "exec", self.namespace, sys.executable, "-m", "control.main", "run", "--name", self.name),
-            *("--data-dir", str(self.disk / "data"), "--pki-dir", str(self.pki), "--raft-listen", self.raft),
-            *("--grpc-listen", self.grpc, "--rest-listen", f"{self.address}:6443", *self.how),
+            *("ip", "netns", "exec", self.namespace, sys.executable),
+            *("-m", "control.main"),
+            "run",
+            *("--name", self.name),
+            *("--data-dir", str(self.disk / "data")),
+            *("--pki-dir", str(self.pki)),
+            *("--raft-listen", self.raft),
+            *("--grpc-listen", self.grpc),
+            *("--rest-listen", f"{self.address}:6443"),
+            *self.how,
         ]
         environment = dict(os.environ)
         if self.shim.exists():

@@ -536,18 +536,13 @@ def main() -> int:
     try:
         site.build()
         argv = [
-            *("ip", "netns", "exec", site.switch, sys.executable, "-m", "tests.integration.faults.run"),
-            *(
-                "--seconds",
-                str(seconds),
-                "--seed",
-                str(given.seed),
-                "--only",
-                given.only,
-                "--inside",
-                prefix,
-                str(folder),
-            ),
+            *("ip", "netns", "exec", site.switch, sys.executable),
+            *("-m", "tests.integration.faults.run"),
+            *("--seconds", str(seconds)),
+            *("--seed", str(given.seed)),
+            *("--only", given.only),
+            *("--inside", prefix),
+            str(folder),
         ]
         code = subprocess.run(argv, check=False).returncode
     finally:

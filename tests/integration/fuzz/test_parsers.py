@@ -58,16 +58,18 @@ def test_text(name: str, data: st.DataObject) -> None:
     rounds=st.integers(0, 40),
     use=st.sampled_from(
         [
-            *(
-                "x",
-                "x==x",
-                "x in [x]",
-                "[x].indexOf(x)",
-                "[x,x].distinct()",
-                "sets.contains([x],[x])",
-                "{'a':1}[dyn(x)]",
-            ),
-            *("'%s'.format([x])", "dyn([x]).join()", "dyn([x,x]).sort()", "[1,2].sortBy(i,dyn(x))", "dyn([x,x]).max()"),
+            "x",
+            "x==x",
+            "x in [x]",
+            "[x].indexOf(x)",
+            "[x,x].distinct()",
+            "sets.contains([x],[x])",
+            "{'a':1}[dyn(x)]",
+            "'%s'.format([x])",
+            "dyn([x]).join()",
+            "dyn([x,x]).sort()",
+            "[1,2].sortBy(i,dyn(x))",
+            "dyn([x,x]).max()",
         ]
     ),
 )

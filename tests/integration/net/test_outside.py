@@ -33,10 +33,11 @@ class Resolver:
     def resolve(self, request: DNSRecord, _handler: Any) -> DNSRecord:
         reply, name = request.reply(), request.q.qname
         reply.header.rcode = self.rcode
-        for record in self.records if not self.rcode else ():
-            if record.rname == name and record.rtype in (request.q.qtype, QTYPE.CNAME):
-                reply.add_answer(record)
-                name = record.rdata.label if record.rtype == QTYPE.CNAME else name
+        if not self.rcode:
+            for record in self.records:
+                if record.rname == name and record.rtype in (request.q.qtype, QTYPE.CNAME):
+                    reply.add_answer(record)
+                    name = record.rdata.label if record.rtype == QTYPE.CNAME else name
         return reply
 
 

@@ -6,8 +6,15 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = (
-    *("cli/steersman_cli", "common/steersman_common", "sdk/steersman"),
-    *("control", "installer", "lab", "monitoring", "net", "node"),
+    "cli/steersman_cli",
+    "common/steersman_common",
+    "sdk/steersman",
+    "control",
+    "installer",
+    "lab",
+    "monitoring",
+    "net",
+    "node",
 )
 
 

@@ -10,10 +10,11 @@ DATA_MODULES = re.compile(r"volume|trash|backup|migrat|recreation|package\.claim
 
 def suggestions():
     for name, tree in modules("shell_command"):
-        for node in ast.walk(tree) if DATA_MODULES.search(name) and ".why." not in name else ():
-            match node:
-                case ast.Call(args=[ast.Constant(str(text)), *_]) if re.match(r"steer (?!why ).*{}", text):
-                    yield f"{'.'.join(name.split('.')[-2:])}: {text}"
+        if DATA_MODULES.search(name) and ".why." not in name:
+            for node in ast.walk(tree):
+                match node:
+                    case ast.Call(args=[ast.Constant(str(text)), *_]) if re.match(r"steer (?!why ).*{}", text):
+                        yield f"{'.'.join(name.split('.')[-2:])}: {text}"
 
 
 def test_the_suggested_commands_are_exactly_those_that_tests_follow():

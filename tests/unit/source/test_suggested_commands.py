@@ -10,8 +10,12 @@ from tests.unit.source.modules import modules
 
 # These take their values from the administrator's own flags and hosts, or write help texts and records.
 EXEMPT = (
-    *("installer", "lab", "monitoring", "node.checks"),
-    *("steersman_cli.commands.objects.label", "steersman_cli.commands.access.certificates"),
+    "installer",
+    "lab",
+    "monitoring",
+    "node.checks",
+    "steersman_cli.commands.objects.label",
+    "steersman_cli.commands.access.certificates",
 )
 UNQUOTED = re.compile(
     rf"\b(?:steer|kubectl|helm) (?:-n|install|upgrade|{'|'.join(COMMANDS)}) (?:(?![.,:;] )[^`\n)])*\0"

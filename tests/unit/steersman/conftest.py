@@ -41,10 +41,11 @@ class ScriptedTransport:
     async def stream(self, service: str, method: str, request: Any) -> AsyncIterator[Any]:
         assert (service, method) == ("Objects", "Watch")
         self.watched_from.append(request.revision)
-        for item in self.scripts.pop(0) if self.scripts else []:
-            if isinstance(item, ApiError):
-                raise item
-            yield item
+        if self.scripts:
+            for item in self.scripts.pop(0):
+                if isinstance(item, ApiError):
+                    raise item
+                yield item
         if not self.scripts:
             await asyncio.Event().wait()
 

@@ -159,8 +159,19 @@ def rollback(guest: Guest) -> None:
 
 
 STEPS = (
-    *(install, applications, network, firewall, libc, runtime, nftables, systemd),
-    *(distribution, cleanup, reboot, python, rollback),
+    install,
+    applications,
+    network,
+    firewall,
+    libc,
+    runtime,
+    nftables,
+    systemd,
+    distribution,
+    cleanup,
+    reboot,
+    python,
+    rollback,
 )
 
 

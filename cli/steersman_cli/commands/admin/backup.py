@@ -302,8 +302,9 @@ def restore(
         opened = catalog.open_backup(restic, backup_id)
         manifest = opened.manifest
         progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
-        for entry in manifest.failed if not claim else ():
-            progress.warn(f"the backup is partial: {entry.what} failed: {entry.reason}")
+        if not claim:
+            for entry in manifest.failed:
+                progress.warn(f"the backup is partial: {entry.what} failed: {entry.reason}")
 
         async def into_cluster(client: AsyncClient) -> restoring.Outcome:
             with ClusterRegistry.of(session.registry_config()) as registry:

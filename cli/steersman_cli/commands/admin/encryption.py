@@ -67,7 +67,9 @@ def rotate_encryption(session: Session, timeout: float, output: str) -> None:
 
     answer = session.run(work)
     _show(answer, output)
-    for key in answer.droppable if output == "text" else ():
+    if output != "text":
+        return
+    for key in answer.droppable:
         click.echo(
             f"key {key} is no longer needed: remove it with `steer-control pki encryption-key --drop {key} "
             "--dir PKI_DIR`"

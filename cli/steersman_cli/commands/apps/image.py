@@ -176,8 +176,9 @@ def build(
                 builder.build_index(context, names, options, targets)
             else:
                 builder.build(context, names, [*options, *(("--platform", str(targets[0])) if targets else ())])
-                for name in names if load else ():
-                    builder.push_to_cluster(name)
+                if load:
+                    for name in names:
+                        builder.push_to_cluster(name)
     except buildah.BuildError as error:
         raise click.ClickException(str(error)) from None
     _print_result(names, "built", output)

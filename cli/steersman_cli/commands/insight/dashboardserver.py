@@ -53,8 +53,15 @@ READ_ONLY_SUBRESOURCES: Final = ("", "log", "scale", "status")
 SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages send a token where they cannot set headers
 # Headers that are not passed on.
 DROPPED_HEADERS: Final = (
-    *("authorization", "connection", "cookie", "host", "origin", "sec-websocket-protocol"),
-    *("content-length", "transfer-encoding", "upgrade"),
+    "authorization",
+    "connection",
+    "cookie",
+    "host",
+    "origin",
+    "sec-websocket-protocol",
+    "content-length",
+    "transfer-encoding",
+    "upgrade",
 )
 CODE_LENGTH: Final = 32
 HEAD_S: Final = 10.0  # how long a client may take to send a request's head, or its body

@@ -272,11 +272,12 @@ def print_table(
     table["columnDefinitions"] += [{"name": key.rpartition("/")[2]} for key in keys]
     if options["show_labels"]:
         table["columnDefinitions"].append({"name": "Labels"})
-    for row in table["rows"] if keys or options["show_labels"] else ():
-        labels = row.get("object", {}).get("metadata", {}).get("labels") or {}
-        row["cells"] += [labels.get(key, "") for key in keys]
-        if options["show_labels"]:
-            row["cells"].append(",".join(f"{key}={value}" for key, value in sorted(labels.items())) or "<none>")
+    if keys or options["show_labels"]:
+        for row in table["rows"]:
+            labels = row.get("object", {}).get("metadata", {}).get("labels") or {}
+            row["cells"] += [labels.get(key, "") for key in keys]
+            if options["show_labels"]:
+                row["cells"].append(",".join(f"{key}={value}" for key, value in sorted(labels.items())) or "<none>")
     print_rows(rows_of(table, wide=options["output"] == "wide", headers=headers, namespaces=namespaces), widths)
 
 

@@ -180,8 +180,13 @@ def test_an_operator_moves_with_its_cluster_wide_objects_but_components_stay() -
     others = make("Thing/global", "example.com/v1"), make("Namespace/longhorn-system"), make("ClusterRole/other")
     plan = plan_for(*operator("operators", "example.com"), *others, namespaces=())
     assert moved(plan) == [
-        *("namespace/shop", "namespace/operators", "customresourcedefinition/things", "clusterrole/operator"),
-        *("clusterrolebinding/operator", "shop/thing/main", "thing/global"),
+        "namespace/shop",
+        "namespace/operators",
+        "customresourcedefinition/things",
+        "clusterrole/operator",
+        "clusterrolebinding/operator",
+        "shop/thing/main",
+        "thing/global",
     ]
     assert not plan.at(Level.PROBLEM)
 

@@ -12,9 +12,23 @@ from steersman_cli.commands.apps.compose.invocation import Invocation
 
 @click.group(
     commands=[
-        *(starting.up, starting.start, starting.restart, stopping.down, stopping.stop, watch.watch),
-        *(images.build, images.pull, execution.exec_in, execution.run, execution.cp, logs.logs),
-        *(inspection.ps, inspection.ls, inspection.port, inspection.config, inspection.convert),
+        starting.up,
+        starting.start,
+        starting.restart,
+        stopping.down,
+        stopping.stop,
+        watch.watch,
+        images.build,
+        images.pull,
+        execution.exec_in,
+        execution.run,
+        execution.cp,
+        logs.logs,
+        inspection.ps,
+        inspection.ls,
+        inspection.port,
+        inspection.config,
+        inspection.convert,
     ]
 )
 @click.option(

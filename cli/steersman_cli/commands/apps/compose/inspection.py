@@ -58,7 +58,9 @@ async def published_ports(invocation: Invocation, client: AsyncClient) -> list[P
     ports = []
     for service in await invocation.remover(client).objects("services"):
         spec, balancer = service["spec"], (service.get("status") or {}).get("loadBalancer") or {}
-        for ingress in balancer.get("ingress", [])[:1] if SERVICE in spec["selector"] else ():
+        if SERVICE not in spec["selector"]:
+            continue
+        for ingress in balancer.get("ingress", [])[:1]:
             host = ingress.get("ip") or ingress.get("hostname")
             ports += [
                 PublishedPort(

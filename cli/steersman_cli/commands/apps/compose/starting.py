@@ -97,8 +97,9 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
     watcher = watch.Watcher(invocation, selected) if flags["watch"] else None
     if flags["pull"] == "always":
         pull_services(invocation, selected)
-    for name in selected if flags["pull"] in ("missing", "never") else ():
-        invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
+    if flags["pull"] in ("missing", "never"):
+        for name in selected:
+            invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
     if not flags["no_build"]:
         build_services(invocation, selected, rebuild=flags["build"])
     conversion = invocation.converted(invocation.project, selected)
@@ -249,11 +250,13 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
       steer compose restart web
     """
     selected, project = set(invocation.select(services)), invocation.project
-    for name in () if no_deps else project.with_dependencies(project.services):
-        if any(
-            dependency.get("restart") and other in selected for other, dependency in project.dependencies(name).items()
-        ):
-            selected.add(name)
+    if not no_deps:
+        for name in project.with_dependencies(project.services):
+            if any(
+                dependency.get("restart") and other in selected
+                for other, dependency in project.dependencies(name).items()
+            ):
+                selected.add(name)
     conversion = invocation.converted(project, ())
 
     async def work(client: AsyncClient) -> list[str]:

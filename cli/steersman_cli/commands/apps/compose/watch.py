@@ -81,9 +81,10 @@ class Watcher:
             conversion = await asyncio.to_thread(invocation.converted, invocation.project, ())
             options = UpOptions(wait=False, no_deps=True, force_recreate=True)
             await invocation.runner(client).up(conversion, invocation.project, [rule.service], START_TIMEOUT_S, options)
-            for other in self._rules if not rebuilds else ():  # the new container has the files of the old image
-                if other.service == rule.service and other.action in ("sync", "sync+exec"):
-                    await self._sync(client, other, list(other.files), [])
+            if not rebuilds:
+                for other in self._rules:  # the new container has the files of the old image
+                    if other.service == rule.service and other.action in ("sync", "sync+exec"):
+                        await self._sync(client, other, list(other.files), [])
         files = sorted(map(str, (*written, *deleted)))
         if self._output == "json":
             print_line(json.dumps({"service": rule.service, "action": rule.action, "files": files}))

@@ -87,8 +87,9 @@ def nodeport(name: str, ports: tuple[str, ...], node_port: int) -> Document:
       steer create service nodeport web --tcp 80:8080 --node-port 30080
     """
     document = _service(name, "NodePort", ports)
-    for port in document["spec"]["ports"] if node_port else ():
-        port["nodePort"] = node_port
+    if node_port:
+        for port in document["spec"]["ports"]:
+            port["nodePort"] = node_port
     return document
 
 
