@@ -1,4 +1,4 @@
-"""What Ingresses ask for, as a client of a real Envoy sees it."""
+"""Ingresses and their annotations, tested with requests through a real Envoy."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from net.view import OpenPort
 from node.envoy.clusters import cluster_name
 from node.envoy.secrets import self_signed
-from steersman.types import Secret
+from steersman.types import Ingress, Secret
 from steersman.types.proxy import BackendTLS, HeaderChanges, Route
 from tests.integration.envoy.conftest import Node, echo, named
 from tests.support.patience import PATIENCE_S, until
@@ -27,35 +27,69 @@ from tests.unit.control.ingress.asking import ingress, rule
 TLS = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")
 
 
-async def test_requests_arrive_as_their_ingress_says(node: Node, session: aiohttp.ClientSession) -> None:
+async def serve_echo(node: Node, session: aiohttp.ClientSession, *ingresses: Ingress) -> None:
+    """Serve Ingresses whose backend echoes each request, and wait until Envoy has them."""
     node.service("web", await node.backend(echo))
-    node.serve(
-        ingress(rule("/shop(/|$)(.*)", host="rewritten.example"), "a", rewrite_target="/$2"),
-        ingress(rule("/"), "b", proxy_body_size="1k", whitelist_source_range="127.0.0.0/8"),
-        ingress(rule("/", host="closed.example"), "c", whitelist_source_range="192.0.2.0/24"),
-        ingress(rule("/", host="once.example"), "d", limit_rpm="1", limit_burst_multiplier="1"),
-        ingress(rule("/", host="pages.example"), "e", enable_cors="true", affinity="cookie"),
-    )
-    await node.until(session, lambda status, _: status == 200)
+    node.serve(*ingresses, ingress(rule("/", host="ready.example"), "ready"))
+    await node.until(session, lambda status, _: status == 200, headers={"host": "ready.example"})
+    assert not node.events
 
-    async def ask(host: str, path: str = "/", **headers: str) -> tuple[int, dict[str, str], dict[str, str]]:
-        async with session.get(node.url(path), headers={"host": host, **headers}) as answer:
-            text = await answer.text()
-            return answer.status, json.loads(text) if text.startswith("{") else {}, dict(answer.headers)
 
-    status, seen, _ = await ask("rewritten.example", "/shop/cart?a=1")
-    assert (status, seen["path"], seen["host"]) == (200, "/cart?a=1", "rewritten.example")
-    assert seen["x-real-ip"] == "127.0.0.1"
-    assert (await ask("closed.example"))[0] == 403
-    assert [(await ask("once.example"))[0] for _ in range(3)] == [200, 200, 503]
-    _, _, headers = await ask("pages.example", origin="http://other.example")
-    assert headers["Access-Control-Allow-Origin"] == "*"
-    assert "INGRESSCOOKIE" in headers["Set-Cookie"]
+async def status_of(node: Node, session: aiohttp.ClientSession, host: str) -> int:
+    async with session.get(node.url(), headers={"host": host}) as answer:
+        return answer.status
+
+
+async def test_rewrite_target_changes_the_path_and_keeps_the_query(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/shop(/|$)(.*)", host="a.example"), rewrite_target="/$2"))
+    async with session.get(node.url("/shop/cart?a=1"), headers={"host": "a.example"}) as answer:
+        received = json.loads(await answer.text())
+    assert (answer.status, received["path"]) == (200, "/cart?a=1")
+
+
+async def test_the_backend_gets_the_host_and_the_client_address(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/", host="a.example")))
+    async with session.get(node.url(), headers={"host": "a.example"}) as answer:
+        received = json.loads(await answer.text())
+    assert (received["host"], received["x-real-ip"]) == ("a.example", "127.0.0.1")
+
+
+async def test_whitelist_source_range_admits_only_its_addresses(node: Node, session: aiohttp.ClientSession) -> None:
+    allowed = ingress(rule("/", host="allowed.example"), "allowed", whitelist_source_range="127.0.0.0/8")
+    denied = ingress(rule("/", host="denied.example"), "denied", whitelist_source_range="192.0.2.0/24")
+    await serve_echo(node, session, allowed, denied)
+    assert await status_of(node, session, "allowed.example") == 200
+    assert await status_of(node, session, "denied.example") == 403
+
+
+async def test_limit_rpm_returns_503_after_the_burst(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/", host="a.example"), limit_rpm="1", limit_burst_multiplier="1"))
+    assert [await status_of(node, session, "a.example") for _ in range(3)] == [200, 200, 503]
+
+
+async def test_enable_cors_allows_every_origin(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/"), enable_cors="true"))
+    async with session.get(node.url(), headers={"origin": "http://other.example"}) as answer:
+        assert answer.headers["Access-Control-Allow-Origin"] == "*"
+
+
+async def test_cookie_affinity_sets_a_cookie(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/"), affinity="cookie"))
+    async with session.get(node.url()) as answer:
+        assert "INGRESSCOOKIE" in answer.headers["Set-Cookie"]
+
+
+async def test_proxy_body_size_refuses_a_larger_body(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/"), proxy_body_size="1k"))
     async with session.post(node.url(), data=b"x" * 2000) as answer:
         assert answer.status == 413
+
+
+async def test_metrics_count_requests_by_host_and_status(node: Node, session: aiohttp.ClientSession) -> None:
+    await serve_echo(node, session, ingress(rule("/", host="a.example")))
+    await status_of(node, session, "a.example")
     metrics = (await node.proxy.process.ask("/stats/prometheus?usedonly")).decode()
-    assert 'envoy_vhost_route_upstream_rq{envoy_response_code="200",envoy_virtual_host="rewritten_example",' in metrics
-    assert not node.events
+    assert 'envoy_vhost_route_upstream_rq{envoy_response_code="200",envoy_virtual_host="a_example",' in metrics
 
 
 async def test_the_series_of_a_deleted_ingress_disappear(node: Node, session: aiohttp.ClientSession) -> None:
@@ -81,29 +115,33 @@ async def test_the_series_of_a_deleted_ingress_disappear(node: Node, session: ai
     assert await counted() == {b"staying"}
 
 
-async def test_each_client_has_so_many_requests_under_way(node: Node, session: aiohttp.ClientSession) -> None:
-    came, over = asyncio.Event(), asyncio.Event()
+async def test_limit_connections_returns_503_while_a_request_is_in_flight(
+    node: Node, session: aiohttp.ClientSession
+) -> None:
+    arrived, may_finish = asyncio.Event(), asyncio.Event()
 
     async def slow(request: web.Request) -> web.Response:
         if request.path == "/slow":
-            came.set()
-            await over.wait()
+            arrived.set()
+            await may_finish.wait()
         return web.Response(text="done")
 
     node.service("web", await node.backend(slow))
     node.serve(ingress(rule("/"), limit_connections="1"))
     await node.until(session, lambda status, _: status == 200)
     first = asyncio.create_task(session.get(node.url("/slow")))
-    await asyncio.wait_for(came.wait(), PATIENCE_S)
+    await asyncio.wait_for(arrived.wait(), PATIENCE_S)
     async with session.get(node.url()) as refused:
         assert refused.status == 503
-    over.set()
+    may_finish.set()
     async with await first as answer:
         assert (answer.status, await answer.text()) == (200, "done")
     await node.until(session, lambda status, _: status == 200)
 
 
-async def test_another_server_is_asked_who_may(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_auth_url_passes_on_the_user_and_redirects_a_401_to_auth_signin(
+    node: Node, session: aiohttp.ClientSession
+) -> None:
     async def guard(request: web.Request) -> web.Response:
         known = request.headers.get("cookie") == "who=ann"
         assert request.headers["x-original-url"].endswith("/secret")
@@ -123,7 +161,9 @@ async def test_another_server_is_asked_who_may(node: Node, session: aiohttp.Clie
         assert answer.headers["location"].startswith(f"{signin}?rd=http://127.0.0.1")
 
 
-async def test_no_request_is_lost_while_everything_changes(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_no_request_fails_during_reconfiguration_or_an_agent_restart(
+    node: Node, session: aiohttp.ClientSession
+) -> None:
     """Routes, endpoints and certificates change, the agent is replaced, and a WebSocket stays open through it all."""
 
     async def chat(request: web.Request) -> web.StreamResponse:
@@ -138,22 +178,22 @@ async def test_no_request_is_lost_while_everything_changes(node: Node, session: 
     one, two = await node.backend(chat), await node.backend(named("two"))
     node.service("web", one)
     node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
-    usual = ingress(TLS, ssl_redirect="false"), ingress(rule("/"), "all")
-    node.serve(*usual)
+    ingresses = ingress(TLS, ssl_redirect="false"), ingress(rule("/"), "all")
+    node.serve(*ingresses)
     await node.until(session, lambda status, _: status == 200)
     seen: list[tuple[int, str]] = []
     stop = asyncio.Event()
 
-    async def keep_asking(url: str) -> None:
+    async def keep_requesting(url: str) -> None:
         while not stop.is_set():
             async with session.get(url, headers={"host": "a.example"}, server_hostname="a.example") as answer:
                 seen.append((answer.status, await answer.text()))
 
-    async with session.ws_connect(node.url()) as chatting, asyncio.TaskGroup() as group:
+    async with session.ws_connect(node.url()) as websocket_client, asyncio.TaskGroup() as group:
         for url in (node.url(), node.url(port=443)):
-            group.create_task(keep_asking(url))
+            group.create_task(keep_requesting(url))
         for number in range(10):
-            node.serve(*usual, ingress(rule("/", host=f"h{number}.example"), f"more-{number}"))
+            node.serve(*ingresses, ingress(rule("/", host=f"h{number}.example"), f"more-{number}"))
             node.service("web", *((one, two), (two,))[number % 2])
             node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
             if number == 5:
@@ -162,37 +202,40 @@ async def test_no_request_is_lost_while_everything_changes(node: Node, session: 
             await node.until(
                 session, lambda status, _: status == 200, headers={"host": f"h{number}.example"} if number != 5 else {}
             )
-        await chatting.send_str("still here")
-        assert (await chatting.receive_str()) == "still here"
+        await websocket_client.send_str("still here")
+        assert (await websocket_client.receive_str()) == "still here"
         stop.set()
     assert {status for status, _ in seen} == {200}
     assert {text for _, text in seen} == {"one", "two"}
     assert not node.events
 
 
-async def test_clients_get_the_certificate_of_the_name_that_they_ask_for(
-    node: Node, session: aiohttp.ClientSession
-) -> None:
+async def test_sni_selects_the_certificate(node: Node, session: aiohttp.ClientSession) -> None:
     node.service("web", await node.backend(echo))
     pair = self_signed(dt.datetime.now(dt.UTC))
     node.certificate("cert", pair)
     node.serve(ingress(TLS), ingress(rule("/"), "all"))
     await node.until(session, lambda status, _: status == 200)
 
-    def shown(name: str) -> bytes:
+    def certificate_for(name: str) -> bytes:
         context = ssl.create_default_context()
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         address = "127.0.0.1", node.ports[443]
         with socket.create_connection(address) as plain, context.wrap_socket(plain, server_hostname=name) as secure:
             return ssl.DER_cert_to_PEM_cert(secure.getpeercert(binary_form=True)).encode()
 
-    assert (await asyncio.to_thread(shown, "a.example")).split() == pair.chain.split()
-    assert (await asyncio.to_thread(shown, "b.example")).split() != pair.chain.split()
+    assert (await asyncio.to_thread(certificate_for, "a.example")).split() == pair.chain.split()
+    assert (await asyncio.to_thread(certificate_for, "b.example")).split() != pair.chain.split()
+
+
+async def test_a_host_with_tls_redirects_http_to_https(node: Node, session: aiohttp.ClientSession) -> None:
+    node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
+    await serve_echo(node, session, ingress(TLS))
     async with session.get(node.url("/x"), headers={"host": "a.example"}, allow_redirects=False) as answer:
         assert (answer.status, answer.headers["location"]) == (308, "https://a.example/x")
 
 
-async def test_grpc_passes(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_backend_protocol_grpc_proxies_a_unary_call(node: Node, session: aiohttp.ClientSession) -> None:
     async def greet(request: bytes, _context: object) -> bytes:
         return b"hello " + request
 
@@ -228,17 +271,15 @@ async def test_the_firewall_is_opened_only_for_ports_that_envoy_has(node: Node, 
     await until(lambda: not node.proxy.open_ports, "the ports are closed")
 
 
-async def test_envoy_ends_with_the_last_ingress(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_envoy_stops_when_the_last_ingress_is_deleted(node: Node, session: aiohttp.ClientSession) -> None:
     node.service("web", await node.backend(echo))
     node.serve(ingress(rule("/")))
     await node.until(session, lambda status, _: status == 200)
     node.serve()
-    async with asyncio.timeout(60):
-        while node.proxy.process.pid:
-            await asyncio.sleep(0.02)
+    await until(lambda: not node.proxy.process.pid, "Envoy has exited")
 
 
-async def test_users_have_passwords(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_basic_auth_accepts_only_the_right_password(node: Node, session: aiohttp.ClientSession) -> None:
     node.service("web", await node.backend(echo))
     users = b"ann:$apr1$saltsalt$LrttParrLPdxvgutaSXWJ0"  # "secret", as htpasswd writes it
     node.assignments.objects["Secret"]["default/users"] = Secret(data={"auth": b64encode(users).decode()})
@@ -252,12 +293,12 @@ async def test_users_have_passwords(node: Node, session: aiohttp.ClientSession) 
             assert answer.status == expected
 
 
-async def test_a_host_that_envoy_refuses_harms_no_other(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_a_rejected_virtual_host_does_not_block_other_hosts(node: Node, session: aiohttp.ClientSession) -> None:
     node.service("web", await node.backend(echo))
-    usual = [ingress(rule("/", host=f"h{number}.example"), f"i{number}") for number in range(5)]
-    node.serve(*usual)
+    ingresses = [ingress(rule("/", host=f"h{number}.example"), f"i{number}") for number in range(5)]
+    node.serve(*ingresses)
     await node.until(session, lambda status, _: status == 200, headers={"host": "h1.example"})
-    node.serve(*usual, ingress(rule("/", host="more.example"), "more"))
+    node.serve(*ingresses, ingress(rule("/", host="more.example"), "more"))
     host = node.assignments.objects["ProxyHost"]["http-80/h3.example"]
     bad = replace(host.routes[0], request_headers=HeaderChanges(set=((":path", "/other"),)))
     node.assignments.objects["ProxyHost"]["http-80/h3.example"] = replace(host, routes=(bad,))
@@ -267,7 +308,9 @@ async def test_a_host_that_envoy_refuses_harms_no_other(node: Node, session: aio
     assert any("http-80/h3.example" in message for _, message in node.events)
 
 
-async def test_what_envoy_rejects_holds_back_no_other_namespace(node: Node, session: aiohttp.ClientSession) -> None:
+async def test_a_rejected_route_or_cluster_does_not_block_other_namespaces(
+    node: Node, session: aiohttp.ClientSession
+) -> None:
     """A bad route on a shared host and a bad cluster arrive together with good ones."""
     node.service("web", await node.backend(echo))
     node.serve(ingress(rule("/good", host="shared.example"), proxy_connect_timeout="7"))
@@ -285,7 +328,7 @@ async def test_what_envoy_rejects_holds_back_no_other_namespace(node: Node, sess
 async def test_a_rejected_rule_affects_only_itself_and_is_reported_on_its_ingress(
     node: Node, session: aiohttp.ClientSession
 ) -> None:
-    """A rejected rule that restricts access must not leave its requests to a wider one."""
+    """If the rejected rule restricts access, its requests must not fall through to a wider rule."""
     node.service("web", await node.backend(echo))
     node.serve(
         ingress(rule("/"), "all"),

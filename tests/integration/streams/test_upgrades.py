@@ -1,13 +1,10 @@
-"""exec and port-forward over real sockets, with a container's side in memory: both upgrades, slow, vanished and hostile
-clients.
-"""
+"""exec, logs and port forwarding over WebSocket and SPDY, on real sockets. The container is simulated in memory."""
 
 from __future__ import annotations
 
 import asyncio
 import json
 import socket
-import zlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -21,28 +18,29 @@ from control.api.rest.streams import portforward, spdy
 from control.api.rest.streams.command import serve_command
 from control.api.rest.streams.log import serve_log
 from control.api.rest.streams.portforward import TUNNEL, serve_port_forward
-from control.api.rest.streams.spdy import header_block
-from control.api.rest.streams.spdy_dictionary import DICTIONARY
 from control.api.tunnel import Pump
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import ExecStart, ExitStatus, StreamFrame
+from tests.integration.streams import frames
 from tests.support.patience import PATIENCE_S
 
 ALL_STREAMS = ExecStart(stdin=True, stdout=True, stderr=True)
+STDIN = bytes([0])  # the first byte of a WebSocket message names its channel
+CLOSE_STDIN = bytes([255]) + STDIN
 
 
 class Echo:
-    """A container's side that answers its input; `taking` off, it takes none."""
+    """A container that echoes its input. It reads only while `reading` is set."""
 
     def __init__(self) -> None:
         self.frames: asyncio.Queue[StreamFrame] = asyncio.Queue(16)
-        self.taking = asyncio.Event()
-        self.taking.set()
+        self.reading = asyncio.Event()
+        self.reading.set()
         self.closed = asyncio.Event()
         self.taken = 0
 
     async def send(self, frame: StreamFrame) -> None:
-        await self.taking.wait()
+        await self.reading.wait()
         match frame.WhichOneof("frame"):
             case "stdin":
                 self.taken += len(frame.stdin)
@@ -62,21 +60,21 @@ class Served:
     """A server of streams, each with an `Echo` behind it."""
 
     def __init__(self) -> None:
-        self.duplexes: list[Echo] = []
+        self.containers: list[Echo] = []
         self.port = 0
-        self.taking = True
+        self.reading = True
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
         web_request: Any = request
         try:
             if request.path == "/exec":
-                duplex = self.made()
+                duplex = self.new_container()
                 try:
                     return await serve_command(web_request, ALL_STREAMS, duplex)
                 finally:
                     await duplex.close()
             if request.path == "/log":
-                duplex = self.made()
+                duplex = self.new_container()
                 for line in (b"one\n", b"two\n"):
                     await duplex.frames.put(StreamFrame(stdout=line))
                 await duplex.frames.put(StreamFrame(exit=ExitStatus()))
@@ -85,17 +83,17 @@ class Served:
         except ApiError as error:
             return responses.of_error(error).response()
 
-    def made(self) -> Echo:
+    def new_container(self) -> Echo:
         duplex = Echo()
-        if not self.taking:
-            duplex.taking.clear()
-        self.duplexes.append(duplex)
+        if not self.reading:
+            duplex.reading.clear()
+        self.containers.append(duplex)
         return duplex
 
     async def dial(self, port: int) -> Echo:
         if port == 9:
             raise unavailable("connection refused")
-        return self.made()
+        return self.new_container()
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[Served]:
@@ -128,13 +126,29 @@ async def websocket(served: Served, path: str, *protocols: str) -> AsyncIterator
 
 
 async def messages(socket: aiohttp.ClientWebSocketResponse) -> dict[int, bytes]:
-    """All that comes until the end, by channel."""
-    found: dict[int, bytes] = {}
+    """Return all data until the connection closes, by channel."""
+    received: dict[int, bytes] = {}
     async with asyncio.timeout(PATIENCE_S):
         async for message in socket:
             assert len(message.data) <= 1 + (32 << 10)  # Kubernetes sends no larger messages
-            found[message.data[0]] = found.get(message.data[0], b"") + message.data[1:]
-    return found
+            received[message.data[0]] = received.get(message.data[0], b"") + message.data[1:]
+    return received
+
+
+async def send_request(
+    served: Served, method: str, path: str, headers: dict[str, str]
+) -> tuple[bytes, asyncio.StreamReader, asyncio.StreamWriter]:
+    """Send a request on a new connection. Return the head of the response, and the connection."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
+    header_lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+    writer.write(f"{method} {path} HTTP/1.1\r\nHost: x\r\n{header_lines}\r\n".encode())
+    return await reader.readuntil(b"\r\n\r\n"), reader, writer
+
+
+async def raw_websocket(served: Served) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Start an exec over a WebSocket whose frames the test writes itself."""
+    _, reader, writer = await send_request(served, "GET", "/exec", frames.websocket_handshake("v4.channel.k8s.io"))
+    return reader, writer
 
 
 class SpdyPeer:
@@ -142,31 +156,26 @@ class SpdyPeer:
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
-        self._deflate = zlib.compressobj(zdict=DICTIONARY)
+        self._streams = frames.SpdyStreams()
 
     @classmethod
     async def upgrade(cls, served: Served, path: str, protocol: str) -> SpdyPeer:
-        reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
-        writer.write(
-            f"POST {path} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n"
-            f"X-Stream-Protocol-Version: {protocol}\r\nContent-Length: 0\r\n\r\n".encode()
+        head, reader, writer = await send_request(
+            served, "POST", path, frames.spdy_handshake(protocol) | {"Content-Length": "0"}
         )
-        head = await reader.readuntil(b"\r\n\r\n")
         assert b" 101 " in head.split(b"\r\n")[0]
         assert f"X-Stream-Protocol-Version: {protocol}".encode() in head
         return cls(reader, writer)
 
     def open(self, number: int, **headers: str) -> None:
-        block = self._deflate.compress(header_block(headers.items())) + self._deflate.flush(zlib.Z_SYNC_FLUSH)
-        body = number.to_bytes(4, "big") + bytes(6) + block
-        self.writer.write(b"\x80\x03\x00\x01\x00" + len(body).to_bytes(3, "big") + body)
+        self.writer.write(self._streams.open(number, **headers))
 
     def data(self, number: int, payload: bytes, flags: int = 0) -> None:
-        self.writer.write(number.to_bytes(4, "big") + bytes((flags,)) + len(payload).to_bytes(3, "big") + payload)
+        self.writer.write(frames.spdy_data(number, payload, flags))
 
     async def until_ended(self, *numbers: int) -> dict[int, bytes]:
         """The data of streams, until all of them have ended."""
-        found = dict.fromkeys(numbers, b"")
+        received = dict.fromkeys(numbers, b"")
         left = set(numbers)
         async with asyncio.timeout(PATIENCE_S):
             while left:
@@ -175,36 +184,36 @@ class SpdyPeer:
                 if head[0] & 0x80:
                     continue
                 number = int.from_bytes(head[:4], "big")
-                found[number] = found.get(number, b"") + payload
+                received[number] = received.get(number, b"") + payload
                 if head[4] & spdy.FIN:
                     left.discard(number)
-        return found
+        return received
 
 
-async def test_exec_over_websocket_carries_both_ways_and_reports_how_it_ended(served: Served) -> None:
+async def test_exec_over_websocket_streams_input_and_output_and_reports_the_exit_code(served: Served) -> None:
     async with websocket(served, "/exec", "v5.channel.k8s.io", "v4.channel.k8s.io") as socket:
         assert socket.protocol == "v5.channel.k8s.io"
-        await socket.send_bytes(b"\x00" + b"x" * 3_000_000)
-        await socket.send_bytes(b"\xff\x00")
-        found = await messages(socket)
-    assert (len(found[1]), found[2]) == (3_000_000, b"bye")
-    assert json.loads(found[3])["details"]["causes"] == [{"reason": "ExitCode", "message": "3"}]
-    await served.duplexes[0].closed.wait()
+        await socket.send_bytes(STDIN + b"x" * 3_000_000)
+        await socket.send_bytes(CLOSE_STDIN)
+        received = await messages(socket)
+    assert (len(received[1]), received[2]) == (3_000_000, b"bye")
+    assert json.loads(received[3])["details"]["causes"] == [{"reason": "ExitCode", "message": "3"}]
+    await served.containers[0].closed.wait()
 
 
 @pytest.mark.parametrize(
     ("protocols", "expected"), [((), b"one\n"), (("binary.k8s.io",), b"one\n"), (("base64.binary.k8s.io",), "b25lCg==")]
 )
-async def test_a_log_comes_in_messages_to_who_asks_by_websocket(
+async def test_logs_over_websocket_are_encoded_for_the_subprotocol(
     served: Served, protocols: tuple[str, ...], expected: bytes | str
 ) -> None:
     async with websocket(served, "/log", *protocols) as messages_in, asyncio.timeout(PATIENCE_S):
-        found = [message.data async for message in messages_in]
-    assert found[0] == expected
-    assert (len(found), messages_in.close_code) == (2, 1000)
+        received = [message.data async for message in messages_in]
+    assert received[0] == expected
+    assert (len(received), messages_in.close_code) == (2, 1000)
 
 
-async def test_a_body_that_follows_an_answer_to_head_is_kept_back() -> None:
+async def test_the_body_of_a_response_to_head_is_not_forwarded() -> None:
     duplex, (ours, theirs) = Echo(), socket.socketpair()
     for piece in (b"HTTP/1.1 200 OK\r\n", b"A: b\r\n\r\nbody"):
         await duplex.frames.put(StreamFrame(stdout=piece))
@@ -217,7 +226,7 @@ async def test_a_body_that_follows_an_answer_to_head_is_kept_back() -> None:
     writer.close()
 
 
-async def test_exec_over_spdy_carries_both_ways_and_reports_how_it_ended(served: Served) -> None:
+async def test_exec_over_spdy_streams_input_and_output_and_reports_the_exit_code(served: Served) -> None:
     peer = await SpdyPeer.upgrade(served, "/exec", "v4.channel.k8s.io")
     for number, kind in ((1, "error"), (3, "stdin"), (5, "stdout"), (7, "stderr")):
         peer.open(number, streamType=kind)
@@ -226,71 +235,66 @@ async def test_exec_over_spdy_carries_both_ways_and_reports_how_it_ended(served:
         peer.data(3, b"x" * 50_000)
         await peer.writer.drain()
     peer.data(3, b"", spdy.FIN)
-    found = await ending
+    received = await ending
     peer.writer.close()
-    assert (len(found[5]), found[7]) == (3_000_000, b"bye")
-    assert json.loads(found[1])["reason"] == "NonZeroExitCode"
-    await served.duplexes[0].closed.wait()
+    assert (len(received[5]), received[7]) == (3_000_000, b"bye")
+    assert json.loads(received[1])["reason"] == "NonZeroExitCode"
+    await served.containers[0].closed.wait()
 
 
 async def test_a_client_gets_pongs_while_its_pings_wait_behind_its_input(
     served: Served, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.api.rest.streams.command.PING_S", 0.01)
-    served.taking = False
+    served.reading = False
     async with (
         asyncio.timeout(PATIENCE_S),
         aiohttp.ClientSession() as session,
         session.ws_connect(f"http://127.0.0.1:{served.port}/exec", autoping=False) as socket,
     ):
-        await socket.send_bytes(b"\x00input")
+        await socket.send_bytes(STDIN + b"input")
         await socket.ping()
         while (await socket.receive()).type is not aiohttp.WSMsgType.PONG:
             pass
-        served.duplexes[0].taking.set()
+        served.containers[0].reading.set()
 
 
-@pytest.mark.parametrize("spoken", ["websocket", "spdy"])
-async def test_a_client_that_vanishes_while_its_input_is_not_taken_leaves_nothing_behind(
-    served: Served, spoken: str, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("protocol", ["websocket", "spdy"])
+async def test_an_exec_is_closed_if_its_client_disconnects_under_backpressure(
+    served: Served, protocol: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.api.rest.streams.session.PING_S", 0.05)
     monkeypatch.setattr("control.api.rest.streams.command.PING_S", 0.05)
-    served.taking = False
-    if spoken == "spdy":
+    served.reading = False
+    if protocol == "spdy":
         peer = await SpdyPeer.upgrade(served, "/exec", "v4.channel.k8s.io")
         for number, kind in ((1, "error"), (3, "stdin"), (5, "stdout"), (7, "stderr")):
             peer.open(number, streamType=kind)
         writer = peer.writer
     else:
-        reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
-        writer.write(
-            b"GET /exec HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-            b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n\r\n"
-        )
-        await reader.readuntil(b"\r\n\r\n")
+        _, writer = await raw_websocket(served)
     sent = 0
 
     async def fill() -> None:
         nonlocal sent
         while sent < 200 << 20:
-            if spoken == "spdy":
+            if protocol == "spdy":
                 peer.data(3, b"\x00" * 60_000)
             else:
-                writer.write(b"\x82\xfe" + (60_000).to_bytes(2, "big") + bytes(4) + b"\x00" * 60_000)
+                writer.write(frames.websocket_frame(STDIN + bytes(60_000 - 1)))
             sent += 60_000
             async with asyncio.timeout(0.5):
                 await writer.drain()
 
-    with pytest.raises(TimeoutError):  # the server stops reading: it does not hold what nobody takes
+    with pytest.raises(TimeoutError):  # the server stops reading instead of buffering the input
         await fill()
     assert sent < 50 << 20
     writer.transport.abort()
     async with asyncio.timeout(PATIENCE_S):
-        await served.duplexes[0].closed.wait()
+        await served.containers[0].closed.wait()
 
 
-async def test_connections_over_spdy_are_apart_and_an_error_touches_its_own_only(served: Served) -> None:
+async def test_a_refused_port_does_not_affect_other_spdy_connections(served: Served) -> None:
     peer = await SpdyPeer.upgrade(served, "/portforward", "portforward.k8s.io")
     for number, request, port in ((1, "0", "80"), (5, "1", "9"), (9, "2", "81")):
         peer.open(number, streamType="error", port=port, requestID=request)
@@ -299,10 +303,10 @@ async def test_connections_over_spdy_are_apart_and_an_error_touches_its_own_only
     peer.data(11, b"two")
     for number in (3, 11):
         peer.data(number, b"", spdy.FIN)
-    found = await peer.until_ended(3, 5, 7, 11)
+    received = await peer.until_ended(3, 5, 7, 11)
     peer.writer.close()
-    assert (found[3], found[11]) == (b"one", b"two")
-    assert found[5] == b"connection refused"
+    assert (received[3], received[11]) == (b"one", b"two")
+    assert received[5] == b"connection refused"
 
 
 @pytest.mark.parametrize("resets", [True, False], ids=["after a reset", "after some time"])
@@ -322,43 +326,38 @@ async def test_a_half_closed_connection_is_closed_in_the_pod(resets: bool, serve
         peer.data(3, b"", spdy.FIN)
         await half_closed.wait()
         if resets:
-            assert not served.duplexes[0].closed.is_set()
-            peer.writer.write(b"\x80\x03\x00\x03\x00\x00\x00\x08" + (3).to_bytes(4) + spdy.CANCEL.to_bytes(4))
+            assert not served.containers[0].closed.is_set()
+            peer.writer.write(frames.spdy_control(spdy.RST_STREAM, (3).to_bytes(4) + spdy.CANCEL.to_bytes(4)))
 
-        await served.duplexes[0].closed.wait()
+        await served.containers[0].closed.wait()
     assert await peer.until_ended(1) == {1: b""}
     peer.writer.close()
 
 
 async def test_port_forward_tunnels_spdy_through_a_websocket(served: Served) -> None:
-    deflate = zlib.compressobj(zdict=DICTIONARY)
-
-    def opened(number: int, kind: str) -> bytes:
-        words = header_block({"streamType": kind, "port": "80", "requestID": "0"}.items())
-        body = number.to_bytes(4, "big") + bytes(6) + deflate.compress(words) + deflate.flush(zlib.Z_SYNC_FLUSH)
-        return b"\x80\x03\x00\x01\x00" + len(body).to_bytes(3, "big") + body
-
+    streams = frames.SpdyStreams()
+    open_error = streams.open(1, streamType="error", port="80", requestID="0")
+    open_data = streams.open(3, streamType="data", port="80", requestID="0")
+    hello = frames.spdy_data(3, b"hello")
     async with websocket(served, "/portforward", TUNNEL) as socket:
         assert socket.protocol == TUNNEL
-        await socket.send_bytes(
-            opened(1, "error") + opened(3, "data") + (3).to_bytes(4, "big") + b"\x00\x00\x00\x05hello"
-        )
+        await socket.send_bytes(open_error + open_data + hello)
         seen = b""
         async with asyncio.timeout(PATIENCE_S):
-            while (3).to_bytes(4, "big") + b"\x00\x00\x00\x05hello" not in seen:
+            while hello not in seen:
                 seen += await socket.receive_bytes()
 
 
 async def test_port_forward_over_channels_names_each_port_first(served: Served) -> None:
     async with websocket(served, "/portforward?ports=80&ports=9", "v4.channel.k8s.io") as socket:
-        found: dict[int, bytes] = {}
+        received: dict[int, bytes] = {}
         await socket.send_bytes(b"\x00hello")
         async with asyncio.timeout(PATIENCE_S):
-            while found.get(0, b"")[2:] != b"hello" or len(found.get(3, b"")) < 3:
+            while received.get(0, b"")[2:] != b"hello" or len(received.get(3, b"")) < 3:
                 data = await socket.receive_bytes()
-                found[data[0]] = found.get(data[0], b"") + data[1:]
-    assert [int.from_bytes(found[channel][:2], "little") for channel in range(4)] == [80, 80, 9, 9]
-    assert found[3][2:] == b"connection refused"
+                received[data[0]] = received.get(data[0], b"") + data[1:]
+    assert [int.from_bytes(received[channel][:2], "little") for channel in range(4)] == [80, 80, 9, 9]
+    assert received[3][2:] == b"connection refused"
 
 
 @pytest.mark.parametrize(
@@ -366,40 +365,15 @@ async def test_port_forward_over_channels_names_each_port_first(served: Served) 
     [
         ("/exec", {}, 400, "a WebSocket or SPDY/3.1 connection is required"),
         ("/exec", {"Connection": "Upgrade", "Upgrade": "h2c"}, 400, "unable to upgrade"),
-        ("/exec", {"Connection": "Upgrade", "Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": "v9"}, 403, "v9"),
-        (
-            "/exec",
-            {
-                "Connection": "Upgrade",
-                "Upgrade": "websocket",
-                "Sec-WebSocket-Version": "13",
-                "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
-                "Sec-WebSocket-Protocol": "chat",
-            },
-            400,
-            "client supports the subprotocols",
-        ),
-        (
-            "/portforward?ports=x",
-            {
-                "Connection": "Upgrade",
-                "Upgrade": "websocket",
-                "Sec-WebSocket-Version": "13",
-                "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
-                "Sec-WebSocket-Protocol": "v4.channel.k8s.io",
-            },
-            400,
-            "is not a port",
-        ),
+        ("/exec", frames.spdy_handshake("v9"), 403, "v9"),
+        ("/exec", frames.websocket_handshake("chat"), 400, "client supports the subprotocols"),
+        ("/portforward?ports=x", frames.websocket_handshake("v4.channel.k8s.io"), 400, "is not a port"),
     ],
 )
-async def test_requests_that_cannot_be_upgraded_are_refused_in_words(
+async def test_an_invalid_upgrade_request_gets_a_status_with_the_cause(
     served: Served, path: str, headers: dict[str, str], status: int, words: str
 ) -> None:
-    reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
-    header_lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-    writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n{header_lines}\r\n".encode())
-    head = await reader.readuntil(b"\r\n\r\n")
+    head, reader, writer = await send_request(served, "GET", path, headers)
     length = int(
         next(line for line in head.lower().split(b"\r\n") if line.startswith(b"content-length")).split(b":")[1]
     )
@@ -413,33 +387,28 @@ async def test_requests_that_cannot_be_upgraded_are_refused_in_words(
 @pytest.mark.parametrize(
     "frame",
     [
-        b"\x82\x80\x00\x00\x00\x00",  # no channel
-        b"\xf2\x80\x00\x00\x00\x00",  # reserved bits
-        b"\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xff\x00\x00\x00\x00",  # a length beyond reason
-        b"\x83\x80\x00\x00\x00\x00",  # an unknown opcode
+        pytest.param(frames.websocket_frame(b""), id="no channel"),
+        pytest.param(frames.websocket_frame(flags=frames.FINAL | frames.RESERVED_BITS), id="reserved bits"),
+        pytest.param(frames.websocket_frame(length=(1 << 63) - 1), id="huge length"),
+        pytest.param(frames.websocket_frame(opcode=frames.UNKNOWN_OPCODE), id="unknown opcode"),
     ],
 )
-async def test_hostile_websocket_frames_end_the_stream_and_nothing_else(served: Served, frame: bytes) -> None:
-    reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
-    writer.write(
-        b"GET /exec HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-        b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n\r\n"
-    )
-    await reader.readuntil(b"\r\n\r\n")
+async def test_a_malformed_websocket_frame_closes_only_its_own_stream(served: Served, frame: bytes) -> None:
+    reader, writer = await raw_websocket(served)
     writer.write(frame)
     async with asyncio.timeout(PATIENCE_S):
-        await served.duplexes[0].closed.wait()
+        await served.containers[0].closed.wait()
         await reader.read()
     writer.close()
     async with websocket(served, "/exec", "v5.channel.k8s.io") as socket:
-        await socket.send_bytes(b"\xff\x00")
+        await socket.send_bytes(CLOSE_STDIN)
         assert (await messages(socket))[2] == b"bye"
 
 
-async def test_a_hostile_spdy_frame_is_answered_with_a_goaway(served: Served) -> None:
+async def test_a_malformed_spdy_frame_gets_a_goaway(served: Served) -> None:
     peer = await SpdyPeer.upgrade(served, "/exec", "v4.channel.k8s.io")
-    peer.writer.write(b"\x80\x03\x00\x06\x00\x00\x00\x00")  # a ping without its number
+    peer.writer.write(frames.spdy_control(spdy.PING, b""))  # a ping without its number
     async with asyncio.timeout(PATIENCE_S):
-        assert b"\x80\x03\x00\x07" in await peer.reader.read()
-        await served.duplexes[0].closed.wait()
+        assert frames.spdy_control_prefix(spdy.GOAWAY) in await peer.reader.read()
+        await served.containers[0].closed.wait()
     peer.writer.close()

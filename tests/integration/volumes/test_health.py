@@ -5,8 +5,10 @@ from __future__ import annotations
 import dataclasses
 import errno
 import os
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import TextIO
 
 import pytest
 
@@ -54,7 +56,7 @@ def test_a_reinstalled_node_does_not_replace_data_until_the_loss_is_accepted(
     assert state_of(disk, use) == health.VolumeState(local.IMAGE, "16Mi")
 
 
-def test_data_that_goes_under_a_pod_is_missed_when_its_container_restarts(disk: Disk) -> None:
+def test_a_directory_deleted_under_a_pod_needs_a_remount(disk: Disk) -> None:
     use = disk.use("16Mi")
     use.volume.metadata.annotations[local.SIZE] = local.WATCHED
     place = disk.plugin.set_up(use)
@@ -63,7 +65,7 @@ def test_data_that_goes_under_a_pod_is_missed_when_its_container_restarts(disk: 
     assert disk.plugin.needs_remount(use, place)
 
 
-def test_shared_storage_that_comes_back_empty_is_missed_and_storage_that_is_away_is_not(disk: Disk) -> None:
+def test_shared_storage_reports_missing_data_only_when_it_is_mounted_and_empty(disk: Disk) -> None:
     path = disk.folder / "volumes" / "pvc-1"
     volume = disk.use("16Mi", hostPath={"path": str(path)}).volume
     volume.metadata.annotations[local.LAYOUT] = local.DIRECTORY
@@ -76,7 +78,7 @@ def test_shared_storage_that_comes_back_empty_is_missed_and_storage_that_is_away
     assert shared.prepare(volume, path).is_dir()
 
 
-def test_a_lost_copy_is_not_copied_again(disk: Disk) -> None:
+def test_a_clone_whose_data_is_lost_is_not_cloned_again(disk: Disk) -> None:
     copy = disk.copy_of(disk.plugin.set_up(disk.use("16Mi")), "pvc-2", "16Mi")
     copy.metadata.annotations[local.LAYOUT] = local.IMAGE
     provisioned.copy(copy, disk.notes)
@@ -99,7 +101,7 @@ def test_a_volume_of_an_earlier_version_is_recorded_and_keeps_its_size(disk: Dis
 
 
 @pytest.mark.parametrize("mode", [0o700, 0o755])
-def test_growing_keeps_the_mode_of_the_root_and_is_reported_when_it_is_done(disk: Disk, monkeypatch, mode: int) -> None:
+def test_expansion_keeps_the_root_mode_and_reports_the_capacity_afterwards(disk: Disk, monkeypatch, mode: int) -> None:
     monkeypatch.setattr(diskimage, "_may_grow_mounted", lambda: False)
     place = disk.plugin.set_up(disk.use("16Mi"))
     place.chmod(mode)
@@ -119,7 +121,7 @@ def test_a_volume_has_its_size_and_an_inode_for_each_block(disk: Disk, mebibytes
     assert space.f_ffree >= mebibytes * MIB // 4096
 
 
-def test_a_small_volume_keeps_its_room_on_a_full_disk(disk: Disk) -> None:
+def test_a_small_volume_stays_writable_on_a_full_disk(disk: Disk) -> None:
     parent, use = small_disk(disk, 64), disk.use("16Mi")
     place = disk.plugin.set_up(use)
     fill(parent / "hog")
@@ -149,40 +151,64 @@ def test_an_old_error_count_does_not_make_a_volume_fail(disk: Disk) -> None:
         diskimage.remove(image, place)
 
 
-@pytest.mark.parametrize("shown", [diskimage.FAILED_OPTIONS, frozenset()], ids=["this kernel", "as in Linux 6.12"])
-def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_holds_it(
-    disk: Disk, monkeypatch: pytest.MonkeyPatch, shown: frozenset[str]
-) -> None:
-    monkeypatch.setattr(diskimage, "FAILED_OPTIONS", shown)
-    parent, use = small_disk(disk, 64), disk.use("2Gi")
-    place = disk.plugin.set_up(use)
-    with (place / "row").open("w") as container:
-        container.write("kept")
-        container.flush()
+def write_fails(place: Path, open_file: TextIO) -> bool:
+    """Write to a volume, and return whether its file system has failed."""
+    try:
+        (place / os.urandom(8).hex()).mkdir()
+    except OSError as error:
+        return error.errno in (errno.EROFS, errno.EIO)
+    with suppress(OSError):
+        os.fsync(open_file.fileno())
         run("sync", "--file-system", str(place))
-        fill(parent / "hog")
+    return False
+
+
+@dataclasses.dataclass
+class FailedVolume:
+    """A volume that became read-only because `hog` filled the node's disk. `open_file` stands for a running container."""
+
+    use: VolumeUse
+    place: Path
+    hog: Path
+    open_file: TextIO
+
+
+@pytest.fixture(params=[diskimage.FAILED_OPTIONS, frozenset()], ids=["this kernel", "as in Linux 6.12"])
+def failed_volume(
+    request: pytest.FixtureRequest, disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[FailedVolume]:
+    monkeypatch.setattr(diskimage, "FAILED_OPTIONS", request.param)
+    hog = small_disk(disk, 64) / "hog"
+    use = disk.use("2Gi")
+    place = disk.plugin.set_up(use)
+    with (place / "row").open("w") as open_file:
+        open_file.write("kept")
+        open_file.flush()
+        run("sync", "--file-system", str(place))
+        fill(hog)
         assert state_of(disk, use).problem == local.DISK_FULL
-
-        def write_fails() -> bool:
-            try:
-                (place / os.urandom(8).hex()).mkdir()
-                with suppress(OSError):
-                    os.fsync(container.fileno())
-                    run("sync", "--file-system", str(place))
-            except OSError as error:
-                return error.errno in (errno.EROFS, errno.EIO)
-            return False
-
-        wait_until(write_fails, "the volume is read-only")
+        wait_until(lambda: write_fails(place, open_file), "the volume is read-only")
         wait_until(lambda: disk.plugin.needs_remount(use, place), "the kernel has recorded the error")
-        with pytest.raises(OSError, match="is full"):
-            disk.plugin.set_up(use)
-        (parent / "hog").unlink()
-        assert state_of(disk, use).problem == local.READ_ONLY
-        with pytest.raises(diskimage.InUseError):
-            disk.plugin.set_up(use)
-        assert disk.plugin.needs_remount(use, place)
-    wait_until(lambda: not diskimage.has_failed(provisioned.image_of(use.volume)), "the kernel has let go of it")
+        yield FailedVolume(use, place, hog, open_file)
+
+
+def test_a_failed_volume_is_not_repaired_while_the_disk_is_full(disk: Disk, failed_volume: FailedVolume) -> None:
+    with pytest.raises(OSError, match="is full"):
+        disk.plugin.set_up(failed_volume.use)
+
+
+def test_a_failed_volume_is_repaired_only_after_its_last_file_is_closed(
+    disk: Disk, failed_volume: FailedVolume
+) -> None:
+    use, place = failed_volume.use, failed_volume.place
+    failed_volume.hog.unlink()
+    assert state_of(disk, use).problem == local.READ_ONLY
+    with pytest.raises(diskimage.InUseError):
+        disk.plugin.set_up(use)
+    assert disk.plugin.needs_remount(use, place)
+
+    failed_volume.open_file.close()
+    wait_until(lambda: not diskimage.has_failed(provisioned.image_of(use.volume)), "the kernel has released the image")
     disk.plugin.set_up(use)
     (place / "more").write_text("written")
     assert (place / "row").read_text() == "kept"

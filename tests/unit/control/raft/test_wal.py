@@ -1,4 +1,4 @@
-"""The log on disk: nothing durable is lost, nothing damaged is believed."""
+"""The write-ahead log keeps every synced entry, and refuses to open if one is damaged."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from control.raft.core import Batch, StoredState
 from control.raft.files import MemoryFiles
 from control.raft.interface import LogDamagedError
 from control.raft.messages import Entry, HardState, InstallSnapshot, Membership, SnapshotMeta
-from control.raft.wal import ZERO_AHEAD_BYTES, Wal
+from control.raft.wal import ALIGN, HEADER, MAGIC, RESERVE, ZERO_AHEAD_BYTES, Wal
 
 FIRST = Membership(frozenset("abc"), frozenset(), {"a": "a:1"}, "test")
 SEGMENT = 1024
@@ -24,7 +24,7 @@ def batch(*entries: Entry, term: int = 1, vote: str = "a", snapshot: SnapshotMet
     return Batch(HardState(term, vote, 0), entries, install, ())
 
 
-def run_of(first: int, count: int, term: int = 1, data: bytes = b"value") -> list[Entry]:
+def entries_from(first: int, count: int, term: int = 1, data: bytes = b"value") -> list[Entry]:
     return [Entry(index, term, b"%s %d" % (data, index)) for index in range(first, first + count)]
 
 
@@ -42,18 +42,30 @@ def newest_segment(disk: MemoryFiles) -> str:
     return max(name for name in disk.names() if name.startswith("wal-"))
 
 
-def test_a_new_folder_begins_with_the_first_membership(disk: MemoryFiles) -> None:
+def end_of_frames(disk: MemoryFiles) -> int:
+    """Return the offset after the last frame of the newest segment."""
+    segment = disk.open(newest_segment(disk))
+    offset = 0
+    while len(header := segment.read(offset, HEADER.size)) == HEADER.size:
+        magic, _checksum, length, *_ = HEADER.unpack(header)
+        if magic != MAGIC:
+            break
+        offset += HEADER.size + length + -length % ALIGN
+    return offset
+
+
+def test_a_new_log_starts_with_the_bootstrap_membership(disk: MemoryFiles) -> None:
     _, stored = reopened(disk)
     assert stored == StoredState(HardState(), SnapshotMeta(0, 0, FIRST), ())
     _, again = reopened(disk)
     assert again == stored  # and keeps it, whatever the configuration says later
 
 
-def test_what_was_saved_survives_power_loss(disk: MemoryFiles) -> None:
+def test_saved_entries_survive_a_power_loss(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     saved = []
     for number in range(50):
-        more = run_of(1 + 3 * number, 3)
+        more = entries_from(1 + 3 * number, 3)
         wal.save(batch(*more, term=number + 1, vote="b"))
         saved += more
     disk.crash()
@@ -65,37 +77,37 @@ def test_what_was_saved_survives_power_loss(disk: MemoryFiles) -> None:
 
 def test_replaced_entries_stay_replaced(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 10)))
-    wal.save(batch(*run_of(4, 2, term=2), term=2))
+    wal.save(batch(*entries_from(1, 10)))
+    wal.save(batch(*entries_from(4, 2, term=2), term=2))
     _, stored = reopened(disk)
     assert [entry.term for entry in stored.entries] == [1, 1, 1, 2, 2]
 
 
 def test_a_torn_tail_is_cut_at_every_byte(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 2)))
+    wal.save(batch(*entries_from(1, 2)))
     good = disk.open(newest_segment(disk)).read(0, 10_000)
-    before = wal._offset
-    wal.save(batch(*run_of(3, 2)))
+    before = end_of_frames(disk)
+    wal.save(batch(*entries_from(3, 2)))
     full = disk.open(newest_segment(disk)).read(0, 10_000)
-    for cut in range(before, wal._offset - 1):
+    for cut in range(before, end_of_frames(disk) - 1):
         torn = MemoryFiles()
         for name in disk.names():
             content = full[:cut] + good[cut:] if name == newest_segment(disk) else disk.open(name).read(0, 10_000)
             torn.open(name).write(0, content)
         survivor, stored = reopened(torn)
         assert len(stored.entries) in (2, 4)  # whole or not at all (the last bytes are padding)
-        survivor.save(batch(*run_of(len(stored.entries) + 1, 1)))
+        survivor.save(batch(*entries_from(len(stored.entries) + 1, 1)))
         _, again = reopened(torn)
         assert len(again.entries) == len(stored.entries) + 1
 
 
-def test_a_flipped_bit_in_the_middle_is_refused_with_what_to_do(disk: MemoryFiles) -> None:
+def test_a_flipped_bit_before_the_last_frame_is_refused_with_a_remedy(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     for index in range(1, 5):
-        wal.save(batch(*run_of(index, 1)))
-    last_frame = wal._offset
-    wal.save(batch(*run_of(5, 1)))
+        wal.save(batch(*entries_from(index, 1)))
+    last_frame = end_of_frames(disk)
+    wal.save(batch(*entries_from(5, 1)))
     for offset in random.Random(1).sample(range(last_frame), 80):
         disk.flip_bit(newest_segment(disk), offset, bit=3)
         try:
@@ -111,7 +123,7 @@ def test_a_flipped_bit_in_the_middle_is_refused_with_what_to_do(disk: MemoryFile
 def test_a_flipped_bit_in_an_older_segment_is_refused(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     for index in range(1, 60):
-        wal.save(batch(*run_of(index, 1)))
+        wal.save(batch(*entries_from(index, 1)))
     oldest = min(name for name in disk.names() if name.startswith("wal-"))
     disk.flip_bit(oldest, 200)
     with pytest.raises(LogDamagedError, match=oldest):
@@ -121,7 +133,7 @@ def test_a_flipped_bit_in_an_older_segment_is_refused(disk: MemoryFiles) -> None
 def test_a_missing_segment_is_refused(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     for index in range(1, 60):
-        wal.save(batch(*run_of(index, 1)))
+        wal.save(batch(*entries_from(index, 1)))
     segments = sorted(name for name in disk.names() if name.startswith("wal-"))
     disk.remove(segments[1])
     with pytest.raises(LogDamagedError, match="expected to start with frame"):
@@ -137,35 +149,35 @@ def test_a_log_without_its_snapshot_is_refused(disk: MemoryFiles) -> None:
         reopened(disk)
 
 
-def test_a_full_disk_shows_before_anything_is_written_and_is_recovered_from(disk: MemoryFiles) -> None:
+def test_a_full_disk_fails_the_write_and_the_log_recovers_when_there_is_space(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     disk.capacity = disk.used
     index = 1
     try:
         while True:
-            wal.save(batch(*run_of(index, 1)))
+            wal.save(batch(*entries_from(index, 1)))
             index += 1
     except OSError as refused:
         assert refused.errno == errno.ENOSPC
     assert index > 3
     with pytest.raises(OSError, match="closed after a failed write"):
-        wal.save(batch(*run_of(index, 1)))
+        wal.save(batch(*entries_from(index, 1)))
     with pytest.raises(OSError, match="No space"):
         wal.recover()
     disk.capacity = None
     wal.recover()
     wal, stored = reopened(disk)
     assert len(stored.entries) == index - 1
-    wal.save(batch(*run_of(index, 1)))
+    wal.save(batch(*entries_from(index, 1)))
 
 
-def test_a_full_disk_leaves_a_segment_in_reserve_which_is_made_again_when_there_is_room(disk: MemoryFiles) -> None:
+def test_the_reserve_segment_is_used_on_a_full_disk_and_recreated_later(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     assert not wal.low
     disk.capacity = disk.used
     index = 1
-    while not wal.low:  # on and on, until the present segment is full
-        wal.save(batch(*run_of(index, 1)))
+    while not wal.low:  # until the current segment is full
+        wal.save(batch(*entries_from(index, 1)))
         index += 1
     used = disk.used
     wal.replenish()
@@ -179,7 +191,7 @@ def test_a_full_disk_leaves_a_segment_in_reserve_which_is_made_again_when_there_
     refused: OSError | None = None
     while refused is None:
         try:
-            wal.save(batch(*run_of(index, 1)))
+            wal.save(batch(*entries_from(index, 1)))
             index += 1
         except OSError as error:
             refused = error
@@ -195,69 +207,71 @@ def test_a_full_disk_leaves_a_segment_in_reserve_which_is_made_again_when_there_
     assert len(stored.entries) == index - 1
 
 
-def test_a_reserve_that_had_begun_to_be_a_segment_is_no_room_until_it_is_clean(disk: MemoryFiles) -> None:
+def test_a_partly_used_reserve_is_zeroed_after_a_crash(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     disk.capacity = disk.used
     index = 1
     while not wal.low:
-        wal.save(batch(*run_of(index, 1)))
+        wal.save(batch(*entries_from(index, 1)))
         index += 1
-    newest = newest_segment(disk)
-    disk._durable_names = {name: file for name, file in disk._files.items() if name != newest}
-    disk._durable_names["reserve"] = disk._files[newest]  # its first frame is synced, its new name is not
+    disk.rename(newest_segment(disk), RESERVE)  # as if its first frame had been synced, but not its new name
+    disk.sync_folder()
     disk.crash()
     disk.capacity = None
     wal, _ = reopened(disk)
-    assert not disk.open("reserve").read(0, SEGMENT).strip(b"\0")
+    assert not disk.open(RESERVE).read(0, SEGMENT).strip(b"\0")
 
 
-def test_a_frame_goes_only_where_room_is_reserved(disk: MemoryFiles) -> None:
+def test_frames_are_written_only_into_preallocated_space(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     sizes = set()
     for index, length in enumerate((10, 600, 600, 5000, 10, 900), 1):
         wal.save(batch(Entry(index, 1, bytes(length))))
         sizes.add(disk.open(newest_segment(disk)).size())
-        assert wal._offset <= disk.open(newest_segment(disk)).size()
+        assert 0 < end_of_frames(disk) <= disk.open(newest_segment(disk)).size()
     assert SEGMENT in sizes
     _, stored = reopened(disk)
     assert [len(entry.data) for entry in stored.entries] == [10, 600, 600, 5000, 10, 900]
 
 
-def test_a_snapshot_whose_name_was_never_synced_is_made_durable_before_the_log_relies_on_it(disk: MemoryFiles) -> None:
-    """Found by the simulation (20,000 worlds, one failure): power lost after a failing disk had worked again."""
+def test_opening_syncs_the_name_of_the_snapshot_that_the_log_relies_on(disk: MemoryFiles) -> None:
+    """The directory's sync fails, the disk recovers, and then the power is lost."""
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 2)))
+    wal.save(batch(*entries_from(1, 2)))
     meta = SnapshotMeta(42, 7, Membership(frozenset({"a"})))
     wal.snapshots.write(meta, (b"state",))
-    disk._durable_names.pop(next(name for name in disk.names() if name.startswith("snapshot-") and "42-" in name))
+    name = max(name for name in disk.names() if name.startswith("snapshot-"))
+    disk.rename(name, "unfinished")
+    disk.sync_folder()
+    disk.rename("unfinished", name)  # this rename is not synced
     reopened(disk)  # restarts the log after the snapshot
     disk.crash()
     _, stored = reopened(disk)
     assert stored.snapshot == meta
 
 
-def test_a_failed_sync_is_never_believed_later(disk: MemoryFiles) -> None:
+def test_entries_of_a_failed_sync_are_dropped_by_recovery(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 2)))
+    wal.save(batch(*entries_from(1, 2)))
     disk.fail_sync = OSError(errno.EIO, "Input/output error")
     with pytest.raises(OSError, match="Input/output"):
-        wal.save(batch(*run_of(3, 2), term=2))
+        wal.save(batch(*entries_from(3, 2), term=2))
     disk.fail_sync = None
     with pytest.raises(OSError, match="closed after a failed write"):
-        wal.save(batch(*run_of(3, 2)))
+        wal.save(batch(*entries_from(3, 2)))
     wal.recover()
     wal, stored = reopened(disk)
     assert (len(stored.entries), stored.hard_state.term) == (2, 1)
-    wal.save(batch(*run_of(3, 1, term=3), term=3))
+    wal.save(batch(*entries_from(3, 1, term=3), term=3))
     disk.crash()
     _, stored = reopened(disk)
     assert [entry.term for entry in stored.entries] == [1, 1, 3]
 
 
-def test_segments_go_when_a_snapshot_stands_for_them(disk: MemoryFiles) -> None:
+def test_compaction_deletes_the_segments_that_a_snapshot_covers(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
     for index in range(1, 101):
-        wal.save(batch(*run_of(index, 1), term=2))
+        wal.save(batch(*entries_from(index, 1), term=2))
     before = len(disk.names())
     meta = SnapshotMeta(90, 1, FIRST)
     wal.snapshots.write(meta, [b"state"])
@@ -273,11 +287,11 @@ def test_segments_go_when_a_snapshot_stands_for_them(disk: MemoryFiles) -> None:
 
 
 def test_a_log_whose_first_segments_are_gone_may_begin_with_replaced_entries(disk: MemoryFiles) -> None:
-    """The simulation's seed 138: what remains begins with entries that a later frame replaces from further back."""
+    """The oldest remaining frame holds entries that a later frame replaces, starting at an earlier index."""
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 84, data=b"x" * 20)))
-    wal.save(batch(*run_of(85, 1)))  # in the next segment
-    wal.save(batch(*run_of(74, 20, term=2), term=2))
+    wal.save(batch(*entries_from(1, 84, data=b"x" * 20)))
+    wal.save(batch(*entries_from(85, 1)))  # in the next segment
+    wal.save(batch(*entries_from(74, 20, term=2), term=2))
     meta = SnapshotMeta(90, 2, FIRST)
     wal.snapshots.write(meta, [])
     wal.compact(84)
@@ -287,7 +301,7 @@ def test_a_log_whose_first_segments_are_gone_may_begin_with_replaced_entries(dis
 
 def test_a_received_snapshot_replaces_the_log(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 5)))
+    wal.save(batch(*entries_from(1, 5)))
     leader = MemoryFiles()
     other, _ = reopened(leader)
     meta = SnapshotMeta(50, 3, FIRST)
@@ -295,7 +309,7 @@ def test_a_received_snapshot_replaces_the_log(disk: MemoryFiles) -> None:
     file = other.snapshots.open(meta)
     wal.snapshots.receive(meta, 0, file.read(0, file.size()))
     wal.snapshots.check_incoming(meta)
-    wal.save(batch(*run_of(51, 2, term=3), term=3, snapshot=meta))
+    wal.save(batch(*entries_from(51, 2, term=3), term=3, snapshot=meta))
     disk.crash()
     wal, stored = reopened(disk)
     assert stored.snapshot == meta
@@ -305,12 +319,12 @@ def test_a_received_snapshot_replaces_the_log(disk: MemoryFiles) -> None:
 
 def test_a_crash_between_snapshot_and_log_keeps_the_snapshot(disk: MemoryFiles) -> None:
     wal, _ = reopened(disk)
-    wal.save(batch(*run_of(1, 5)))
+    wal.save(batch(*entries_from(1, 5)))
     meta = SnapshotMeta(50, 3, FIRST)
     wal.snapshots.write(meta, [])
     wal, stored = reopened(disk)
     assert (stored.snapshot, stored.entries, stored.hard_state.term) == (meta, (), 3)
-    wal.save(batch(*run_of(51, 1, term=3), term=3))
+    wal.save(batch(*entries_from(51, 1, term=3), term=3))
     _, stored = reopened(disk)
     assert [entry.index for entry in stored.entries] == [51]
 
@@ -325,7 +339,7 @@ def test_any_run_of_writes_and_crashes_keeps_what_was_acknowledged(
     model: list[Entry] = []
     for term, (count, back, power_lost) in enumerate(steps, 1):
         start = max(1, len(model) + 1 - back)
-        more = run_of(start, count, term=term)
+        more = entries_from(start, count, term=term)
         if power_lost:
             disk.fail_sync = OSError(errno.EIO, "power lost")
             with pytest.raises(OSError, match=r"power lost|closed"):

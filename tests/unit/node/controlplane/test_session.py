@@ -1,11 +1,11 @@
-"""An agent holds on to its control plane: through sessions that break off anywhere, and while the members are replaced."""
+"""The agent reconnects after a session breaks, and learns the addresses of new members."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, Mock
 
 import grpc
 import grpc.aio
@@ -17,22 +17,22 @@ from node.controlplane.session import ControlPlane, Lease
 from node.metrics import NodeMetrics
 from steersman.clock import ManualClock, SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
-from tests.support.patience import PATIENCE_S
+from tests.support.patience import until
 
 
 class Call:
-    """A session that welcomes its node and may end as soon as a heartbeat was sent, so that the next write finds it over."""
+    """A session's gRPC call, which welcomes the node. With `ends`, it finishes after the first heartbeat."""
 
     def __init__(self, *, ends: bool) -> None:
         self._ends = ends
-        self._over = asyncio.Event()
+        self._finished = asyncio.Event()
         self._welcomed = False
 
     async def write(self, message: node_pb2.AgentMessage) -> None:
-        if self._over.is_set():
+        if self._finished.is_set():
             raise asyncio.InvalidStateError("RPC already finished.")
         if message.WhichOneof("message") == "heartbeat" and self._ends:
-            self._over.set()
+            self._finished.set()
 
     async def read(self) -> node_pb2.GatewayMessage:
         if self._welcomed:
@@ -41,7 +41,7 @@ class Call:
         return node_pb2.GatewayMessage(welcome=node_pb2.Welcome(lease_seconds=8.0, heartbeat_seconds=0.001))
 
     async def code(self) -> grpc.StatusCode:
-        await self._over.wait()
+        await self._finished.wait()
         return grpc.StatusCode.UNAVAILABLE
 
     async def initial_metadata(self) -> Any:
@@ -53,37 +53,77 @@ class Call:
         return "Socket closed"
 
     def cancel(self) -> None:
-        self._over.set()
+        self._finished.set()
 
 
-async def test_a_session_that_ends_between_two_writes_is_followed_by_another() -> None:
-    calls = iter([Call(ends=True), Call(ends=False)])
-    channel = Mock(get_state=lambda **_: grpc.ChannelConnectivity.READY, close=AsyncMock())
-    channel.stream_stream = lambda *_, **__: lambda: next(calls)
-    handler = Mock(hello=node_pb2.Hello, welcomed=AsyncMock())
-    lease, clock, entropy = Lease(0.0, 0.0), SystemClock(), SeededEntropy(1)
-    agent = ControlPlane(["member:1"], lambda _: channel, lease, NodeMetrics(), clock, entropy)
-    running = asyncio.create_task(agent.run(handler))
-    async with asyncio.timeout(PATIENCE_S):
-        while handler.welcomed.await_count < 2 and not running.done():
-            await asyncio.sleep(0.001)
-    assert not running.done(), "the agent has no session, and looks for none"
-    assert handler.disconnected.call_count == 1
+class Channel:
+    """A connected channel on which each new session gets the next of `calls`."""
+
+    def __init__(self, *calls: Call) -> None:
+        self._calls = iter(calls)
+
+    def get_state(self, **_options: Any) -> grpc.ChannelConnectivity:
+        return grpc.ChannelConnectivity.READY
+
+    def stream_stream(self, *_method: Any, **_options: Any) -> Callable[[], Call]:
+        return lambda: next(self._calls)
+
+    unary_unary = unary_stream = stream_unary = stream_stream
+
+    async def close(self) -> None:
+        pass
+
+
+class RecordingHandler:
+    """Records when sessions begin and end."""
+
+    def __init__(self) -> None:
+        self.events: list[str] = []
+
+    def hello(self) -> node_pb2.Hello:
+        return node_pb2.Hello()
+
+    async def welcomed(self, _welcome: node_pb2.Welcome) -> None:
+        self.events.append("welcomed")
+
+    def disconnected(self) -> None:
+        self.events.append("disconnected")
+
+
+def control_plane(members: list[str], channel: Channel) -> ControlPlane:
+    return ControlPlane(members, lambda _: channel, Lease(0.0, 0.0), NodeMetrics(), SystemClock(), SeededEntropy(1))
+
+
+async def test_the_agent_reconnects_if_a_session_ends_between_two_writes() -> None:
+    plane = control_plane(["member:1"], Channel(Call(ends=True), Call(ends=False)))
+    handler = RecordingHandler()
+    running = asyncio.create_task(plane.run(handler))
+    await until(lambda: len(handler.events) == 3 or running.done(), "the second session has begun")
+    assert not running.done(), "the agent has stopped reconnecting"
+    assert handler.events == ["welcomed", "disconnected", "welcomed"]
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running
 
 
-def test_the_members_received_are_dialled_first_and_kept_for_the_next_start(tmp_path: Path) -> None:
-    clock, entropy, nobody = ManualClock(), SeededEntropy(1), Any
-    enrolment = Enrolment(IdentityFile(tmp_path), clock, entropy)
-    enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
-    plane = ControlPlane(["old:1", "given:1"], nobody, Lease(1.0, 0.0), NodeMetrics(), clock, entropy)
-    plane.on_members = enrolment.save_members
+def test_learned_members_are_dialled_first() -> None:
+    plane = control_plane(["old:1", "given:1"], Channel())
     plane.learn(["new:1", "newer:1"])
     assert plane.members == ["new:1", "newer:1", "old:1", "given:1"]
+
+
+def test_an_empty_list_does_not_replace_the_learned_members() -> None:
+    plane = control_plane(["old:1"], Channel())
+    plane.learn(["new:1"])
     plane.learn([])
-    assert plane.members[0] == "new:1"
-    kept = IdentityFile(tmp_path).load()
-    assert kept is not None
-    assert kept.members == ("new:1", "newer:1")
+    assert plane.members == ["new:1", "old:1"]
+
+
+def test_learned_members_are_saved_for_the_next_start(tmp_path: Path) -> None:
+    enrolment = Enrolment(IdentityFile(tmp_path), ManualClock(), SeededEntropy(1))
+    enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
+    plane = control_plane(["old:1", "given:1"], Channel())
+    plane.on_members = enrolment.save_members
+    plane.learn(["new:1", "newer:1"])
+    plane.learn([])
+    assert IdentityFile(tmp_path).load().members == ("new:1", "newer:1")
