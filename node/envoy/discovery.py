@@ -93,7 +93,7 @@ class DeltaStream:
         if subscription is None:
             return
         for name in names:
-            subscription.versions.pop(name, None)  # type: ignore[union-attr]
+            subscription.versions.pop(name, None)
 
     def next_response(self, *, patient: bool = True) -> pb.DeltaDiscoveryResponse | None:
         """Return the next response, or None if there is nothing to send or Envoy must answer first.
