@@ -2,6 +2,10 @@
 
 The tracker is only in the leader's memory, and only a hint: a node that gets a wrong answer or none uses the registry.
 A key stands for a manifest or blob of one repository. The leader never learns which.
+
+Agents repeat their offers in each new session, and every ten minutes, so a new leader may not know the nodes of
+followers for that long. The tracker takes 4,096 keys from each node, and 100,000 in all. A source is named to ten nodes
+at once, so that it cannot be overloaded.
 """
 
 from __future__ import annotations

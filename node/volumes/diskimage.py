@@ -6,6 +6,10 @@ writes fail and the image's file system may turn read-only. A reserved image is 
 An image is accessed through a loop device. A mounted image's device is freed with its last mount, and a block volume's
 device stays until it is detached. An existing device (from a previous agent, or held by a container's mount) is always
 reused, because two devices would not see each other's writes.
+
+Images never have ext4's `fast_commit`. `e2fsck -p` replays the journal after a crash, and version 1.47.0 then corrupts
+the file system if a synced file has reused the inode of a deleted directory. Leaving the replay to the kernel would not
+help: the feature is stored in the image, so an older agent would run e2fsck on it after a rollback.
 """
 
 from __future__ import annotations

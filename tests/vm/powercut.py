@@ -2,6 +2,9 @@
 
 `scripts/check-kernel` runs this module with QEMU's command line as its arguments, and without any in the guest.
 Each case has its own disk, so that no other case flushes it. nbdkit gives the disk a write cache that is lost too.
+
+A cut loses all unflushed writes. The test does not cover a disk that keeps only some of them, tears a sector or ignores
+flushes, or a cut while an image is created, grown or checked. `STEERSMAN_GUESTS=power` runs only this test.
 """
 
 import os

@@ -20,6 +20,8 @@ The transaction record serves three purposes:
 
 Secrets are encrypted before they are sent (`encryption`), so etcd and its backups contain only ciphertext. Their splice
 offset is inside the envelope.
+
+etcd's progress notifications could also serve as a barrier, but before etcd 3.4.25 and 3.5.8 they can overtake events.
 """
 
 from __future__ import annotations
