@@ -22,6 +22,13 @@ PRESERVE_UNKNOWN_FIELDS: Final = "x-kubernetes-preserve-unknown-fields"
 NOT_IN_V2: Final = ("oneOf", "anyOf", "allOf", "not", "nullable", "default")
 NESTED_KEYWORDS: Final = ("properties", "items")
 INT_OR_STRING: Final = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
+SELECTABLE_FIELDS: Final = "x-kubernetes-selectable-fields"
+# Without these defaults, a client that merges by list keys cannot identify an item that omits the key.
+LIST_KEY_DEFAULTS: Final = {
+    ("io.k8s.api.core.v1.ContainerPort", "protocol"): "TCP",
+    ("io.k8s.api.core.v1.ServicePort", "protocol"): "TCP",
+    ("io.k8s.api.core.v1.LocalObjectReference", "name"): "",
+}
 
 
 class Definitions:
@@ -29,7 +36,7 @@ class Definitions:
 
     def __init__(self, prefix: str, *, v3: bool) -> None:
         self._prefix = prefix
-        self._v3 = v3
+        self.v3 = v3
         self._published = schemas.published()
         self._definitions: dict[str, Document] = {}
         self._kinds: dict[str, list[Document]] = {}
@@ -41,6 +48,7 @@ class Definitions:
             if name not in self._definitions:
                 self._definitions[name] = {}
                 self._definitions[name] = self._custom(custom_schema)
+                self._add_selectable_fields(name, resource)
         else:
             self._add(name)
         self._add_kind(name, resource.group, resource.version, resource.kind)
@@ -49,8 +57,10 @@ class Definitions:
     def list_of(self, resource: Resource) -> Document:
         """Return a reference to the schema of a kind's list."""
         name = definition_name(resource) + "List"
-        if name not in self._definitions:
-            item = self.of(resource)
+        item = self.of(resource)
+        if resource.openapi is None and self._published.has(name):
+            self._add(name)
+        elif name not in self._definitions:
             self._add(META + "ListMeta")
             self._definitions[name] = {
                 "description": f"A list of {resource.kind}.",
@@ -63,7 +73,8 @@ class Definitions:
                     "items": {"type": "array", "items": item},
                 },
             }
-            self._add_kind(name, resource.group, resource.version, f"{resource.kind}List")
+            self._add_selectable_fields(name, resource)
+        self._add_kind(name, resource.group, resource.version, f"{resource.kind}List")
         return {"$ref": self._prefix + name}
 
     def published(self, name: str) -> Document:
@@ -94,6 +105,10 @@ class Definitions:
         if gvk not in kinds:
             kinds.append(gvk)
 
+    def _add_selectable_fields(self, name: str, resource: Resource) -> None:
+        if resource.is_custom and resource.selectable:
+            self._definitions[name][SELECTABLE_FIELDS] = [{"fieldPath": path} for path in resource.selectable]
+
     def _add(self, name: str) -> None:
         if name in self._definitions:
             return
@@ -104,23 +119,25 @@ class Definitions:
             self._definitions[name] = {"description": "A fixed-point number, such as 100m or 2Gi.", **self._quantity()}
         else:
             self._definitions[name] = self._clean(self._published.raw(name))
-            for key, field_schema in self._definitions[name].get("properties", {}).items() if self._v3 else ():
+            for key, field_schema in self._definitions[name].get("properties", {}).items() if self.v3 else ():
                 if values := enums.enum_values().get((name, key)):
                     field_schema["enum"] = list(values)
+                if (name, key) in LIST_KEY_DEFAULTS:
+                    field_schema["default"] = LIST_KEY_DEFAULTS[name, key]
 
     def _int_or_string(self) -> Document:
         converted: Document = {
             "description": "An integer, or a string such as a name or a percentage.",
             "format": "int-or-string",
         }
-        return converted | ({"oneOf": [{"type": "integer"}, {"type": "string"}]} if self._v3 else {"type": "string"})
+        return converted | ({"oneOf": [{"type": "integer"}, {"type": "string"}]} if self.v3 else {"type": "string"})
 
     def _quantity(self) -> Document:
-        return {"oneOf": [{"type": "string"}, {"type": "number"}]} if self._v3 else {"type": "string"}
+        return {"oneOf": [{"type": "string"}, {"type": "number"}]} if self.v3 else {"type": "string"}
 
     def _reference(self, name: str) -> Document:
         reference = {"$ref": self._prefix + name}
-        return {"allOf": [reference], "default": {}} if self._v3 else reference
+        return {"allOf": [reference], "default": {}} if self.v3 else reference
 
     def _clean(self, schema: Mapping[str, Any]) -> Document:
         """Convert a published schema to OpenAPI format: no null types, no lists of types, local references."""
@@ -129,13 +146,10 @@ class Definitions:
             name = reference.rpartition("/")[2]
             self._add(name)
             local_ref: Document = {"$ref": self._prefix + name}
-            if "description" not in schema:
-                return local_ref
-            return (
-                {"allOf": [local_ref], "description": schema["description"]}
-                if self._v3
-                else {**local_ref, "description": schema["description"]}
-            )
+            siblings = {key: value for key, value in schema.items() if key == "description" or key.startswith("x-")}
+            if siblings and self.v3:  # OpenAPI 3.0 ignores the siblings of $ref
+                return {"allOf": [local_ref], **siblings}
+            return local_ref | siblings
         cleaned: Document = {}
         for key, value in schema.items():
             match key:
@@ -161,7 +175,7 @@ class Definitions:
 
     def _custom(self, schema: Mapping[str, Any]) -> Document:
         """Convert a custom kind's schema, and add apiVersion, kind and metadata."""
-        if not self._v3 and schema.get(PRESERVE_UNKNOWN_FIELDS):
+        if not self.v3 and schema.get(PRESERVE_UNKNOWN_FIELDS):
             return {"type": "object"}  # kubectl would treat any listed properties as the complete list
         converted = self._convert_node(schema)
         if converted.get("type", "object") != "object":
@@ -182,14 +196,14 @@ class Definitions:
         For OpenAPI v2, drop the keywords that it cannot express.
         """
         converted: Document = {}
-        for key, value in (schema if self._v3 else _in_v2(schema)).items():
+        for key, value in (schema if self.v3 else _in_v2(schema)).items():
             if key == "properties":
                 converted[key] = {name: self._convert_node(field_schema) for name, field_schema in value.items()}
             elif key in ("items", "additionalProperties") and isinstance(value, dict):
                 converted[key] = self._convert_node(value)
             else:
                 converted[key] = value
-        embedded = schema.get("x-kubernetes-embedded-resource") and (self._v3 or not _is_open(schema))
+        embedded = schema.get("x-kubernetes-embedded-resource") and (self.v3 or not _is_open(schema))
         return self._with_envelope(converted) if embedded else converted
 
 

@@ -11,7 +11,7 @@
 /api/v1/namespaces/finalize: {kind: Namespace, namespaced: false, verbs: [update]}
 /api/v1/namespaces/status: {kind: Namespace, namespaced: false, verbs: [get, patch, update]}
 /api/v1/nodes: {kind: Node, namespaced: false, verbs: [create, delete, deletecollection, get, list, patch, update, watch], short: ['no']}
-/api/v1/nodes/proxy: {kind: ProxyOptions, namespaced: false, verbs: [create, delete, get, patch, update]}
+/api/v1/nodes/proxy: {kind: NodeProxyOptions, namespaced: false, verbs: [create, delete, get, patch, update]}
 /api/v1/nodes/status: {kind: Node, namespaced: false, verbs: [get, patch, update]}
 /api/v1/persistentvolumeclaims: {kind: PersistentVolumeClaim, namespaced: true, verbs: [create, delete, deletecollection, get, list, patch, update, watch], short: [pvc]}
 /api/v1/persistentvolumeclaims/status: {kind: PersistentVolumeClaim, namespaced: true, verbs: [get, patch, update]}
@@ -25,7 +25,7 @@
 /api/v1/pods/exec: {kind: PodExecOptions, namespaced: true, verbs: [create, get]}
 /api/v1/pods/log: {kind: Pod, namespaced: true, verbs: [get]}
 /api/v1/pods/portforward: {kind: PodPortForwardOptions, namespaced: true, verbs: [create, get]}
-/api/v1/pods/proxy: {kind: ProxyOptions, namespaced: true, verbs: [create, delete, get, patch, update]}
+/api/v1/pods/proxy: {kind: PodProxyOptions, namespaced: true, verbs: [create, delete, get, patch, update]}
 /api/v1/pods/resize: {kind: Pod, namespaced: true, verbs: [get, patch, update]}
 /api/v1/pods/status: {kind: Pod, namespaced: true, verbs: [get, patch, update]}
 /api/v1/podtemplates: {kind: PodTemplate, namespaced: true, verbs: [create, delete, deletecollection, get, list, patch, update, watch]}
@@ -38,7 +38,7 @@
 /api/v1/serviceaccounts: {kind: ServiceAccount, namespaced: true, verbs: [create, delete, deletecollection, get, list, patch, update, watch], short: [sa]}
 /api/v1/serviceaccounts/token: {kind: TokenRequest, namespaced: true, verbs: [create]}
 /api/v1/services: {kind: Service, namespaced: true, verbs: [create, delete, deletecollection, get, list, patch, update, watch], short: [svc]}
-/api/v1/services/proxy: {kind: ProxyOptions, namespaced: true, verbs: [create, delete, get, patch, update]}
+/api/v1/services/proxy: {kind: ServiceProxyOptions, namespaced: true, verbs: [create, delete, get, patch, update]}
 /api/v1/services/status: {kind: Service, namespaced: true, verbs: [get, patch, update]}
 /apis: {is: path}
 /apis/admissionregistration.k8s.io: {is: path}

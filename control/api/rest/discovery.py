@@ -36,7 +36,6 @@ SUBRESOURCE_KINDS: Final = {
     "exec": ("", "v1", "PodExecOptions"),
     "attach": ("", "v1", "PodAttachOptions"),
     "portforward": ("", "v1", "PodPortForwardOptions"),
-    "proxy": ("", "v1", "ProxyOptions"),
 }
 SUBRESOURCE_VERBS: Final = {
     "status": ("get", "patch", "update"),
@@ -65,6 +64,13 @@ GROUP_ORDER: Final = (
     "autoscaling",
     "batch",
 )
+
+
+def subresource_kind(resource: Resource, name: str) -> tuple[str, str, str] | None:
+    """Return the group, version and kind of a subresource's body, or None if they are its parent's."""
+    if name == "proxy":
+        return "", "v1", f"{resource.kind}ProxyOptions"
+    return SUBRESOURCE_KINDS.get(name)
 
 
 def aggregated_version(accept: str) -> str | None:
@@ -264,8 +270,8 @@ def _legacy_subresource(resource: Resource, name: str) -> Document:
         "kind": resource.kind,
         "verbs": list(SUBRESOURCE_VERBS.get(name, ("get",))),
     }
-    if name in SUBRESOURCE_KINDS:
-        entry["group"], entry["version"], entry["kind"] = SUBRESOURCE_KINDS[name]
+    if kind := subresource_kind(resource, name):
+        entry["group"], entry["version"], entry["kind"] = kind
         if not entry["group"]:
             del entry["group"], entry["version"]
     return entry

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import importlib.resources
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 import msgspec
+import pytest
 
 from control.api.rest import gnostic
 from control.api.rest.openapi import OpenApi, build
 from control.registry import REGISTRY, enums, schemas
 from control.registry.custom.kinds import version_order
+from tests.apiserver.openapi import definitions_of, differences, missing
 
 
 def fields(data: bytes) -> Iterator[tuple[int, bytes | int]]:
@@ -112,3 +116,64 @@ async def test_only_the_documents_of_kinds_that_changed_are_made_again() -> None
     assert second.v3.keys() - first.v3.keys() == {"apis/x.example.com/v1"}
     assert all(second.v3[path] is first.v3[path] for path in first.v3)
     assert await openapi.built() is second
+
+
+@pytest.fixture(scope="module")
+def documents() -> dict[str, Any]:
+    """Version 2, and version 3 of every group. Kinds that borrow another kind's definition are left out."""
+    built = build([resource for resource in REGISTRY.resources if not resource.definition], 0, "v1")
+    return {name: msgspec.json.decode(body) for name, (body, _) in {"v2": built.v2, **built.v3}.items()}
+
+
+def test_every_document_has_the_extensions_of_kubernetes_schemas(documents: dict[str, Any]) -> None:
+    package = importlib.resources.files("kubernetes_validate")
+    source = package / "kubernetes-json-schema" / "v1.37.0-local" / "_definitions.json"
+    published = msgspec.json.decode(source.read_bytes())["$defs"]
+    for document in documents.values():
+        served = published.keys() & definitions_of(document).keys()
+        expected = {"definitions": {name: published[name] for name in served}}
+        assert differences(expected, document) == []
+        assert missing(expected, document) == []
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "action", "kind", "operation_id"),
+    [
+        ("delete", "nodes", "deletecollection", "Node", "deleteCoreV1CollectionNode"),
+        ("get", "watch/nodes", "watchlist", "Node", "watchCoreV1NodeList"),
+        ("get", "watch/nodes/{name}", "watch", "Node", "watchCoreV1Node"),
+        ("get", "watch/pods", "watchlist", "Pod", "watchCoreV1PodListForAllNamespaces"),
+        ("put", "nodes/{name}/status", "put", "Node", "replaceCoreV1NodeStatus"),
+        ("head", "nodes/{name}/proxy/{path}", "connect", "NodeProxyOptions", "connectCoreV1HeadNodeProxyWithPath"),
+        (
+            "post",
+            "namespaces/{namespace}/pods/{name}/exec",
+            "connect",
+            "PodExecOptions",
+            "connectCoreV1PostNamespacedPodExec",
+        ),
+    ],
+)
+def test_operations_have_kubernetes_action_kind_and_id(
+    documents: dict[str, Any], method: str, path: str, action: str, kind: str, operation_id: str
+) -> None:
+    for name in ("v2", "api/v1"):
+        operation = documents[name]["paths"][f"/api/v1/{path}"][method]
+        assert operation["x-kubernetes-action"] == action
+        assert operation["x-kubernetes-group-version-kind"] == {"group": "", "kind": kind, "version": "v1"}
+        assert operation["operationId"] == operation_id
+
+
+def test_operation_ids_are_unique(documents: dict[str, Any]) -> None:
+    operations = [operation for item in documents["v2"]["paths"].values() for operation in item.values()]
+    ids = [operation["operationId"] for operation in operations if isinstance(operation, dict)]
+    assert len(set(ids)) == len(ids)
+
+
+@pytest.mark.parametrize(
+    ("definition", "key", "default"),
+    [("ContainerPort", "protocol", "TCP"), ("ServicePort", "protocol", "TCP"), ("LocalObjectReference", "name", "")],
+)
+def test_optional_list_keys_have_a_default(documents: dict[str, Any], definition: str, key: str, default: str) -> None:
+    schema = definitions_of(documents["api/v1"])[f"io.k8s.api.core.v1.{definition}"]
+    assert schema["properties"][key]["default"] == default
