@@ -1,4 +1,4 @@
-"""Applies a patch or a manifest to an object, using `patches` and `strategic`.
+"""Applies a patch or a manifest to an object, using `patches`, `strategic` and `threeway`.
 
 The result is normalized and defaulted like the body of an update. `strategy.prepare_update` then decides whether the
 change is allowed.
@@ -17,7 +17,8 @@ from control.registry import codec, patches, strategic
 from control.registry.context import IGNORE, STRICT, WARN
 from control.registry.fielderrors import SHOWN_VALUE_LIMIT
 from control.registry.resources import Resource
-from steersman._mergepatch import merge_patch
+from control.registry.schemas import Schema
+from control.registry.threeway import apply_three_way
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request
 from steersman_common.changes import LAST_APPLIED
@@ -55,7 +56,7 @@ def apply_patch(
             if not isinstance(value, dict):
                 raise bad_request(f"a {patch_type} patch must be a JSON object")
             if patch_type == MERGE:
-                result = merge_patch(document, value)
+                result = patches.merge_patch(document, value)
             else:
                 result = strategic.merge(resource.schema, document, value)
         case _:
@@ -127,14 +128,15 @@ def three_way_apply(
     desired["metadata"]["annotations"] = annotations
     applied_text = last_applied_text(desired)
     annotations[LAST_APPLIED] = applied_text
+    schema = Schema("any") if resource.is_custom else resource.schema  # kubectl merges no list of a custom resource
     if current is None:
-        result = strategic.apply_three_way(resource.schema, {}, desired, {})
+        result = apply_three_way(schema, {}, desired, {})
     else:
         live = codec.copy(dict(current))
         last, problem = last_applied(live)
         if problem:
             warnings.append(problem)
-        result = strategic.apply_three_way(resource.schema, last, desired, live)
+        result = apply_three_way(schema, last, desired, live)
     resource.normalize_and_default(result, IGNORE)
     return result, warnings
 

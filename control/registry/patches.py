@@ -1,4 +1,7 @@
-"""Applies a JSON patch (RFC 6902). This format does not use the object's schema."""
+"""Applies a JSON patch (RFC 6902) or a JSON merge patch (RFC 7386). These formats do not use the object's schema.
+
+Where Kubernetes' library (evanphx/json-patch v4) is more lenient than the RFCs, so is this module.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from control.registry.codec import DOCUMENT_LIMIT, check_depth
+from steersman import _mergepatch
 from steersman.errors import ApiError, bad_request, too_large
 
 OPERATIONS_MAX: Final = 10_000  # Kubernetes' limit on the operations in one JSON patch
@@ -19,6 +23,26 @@ SAFE_PATH_DEPTH: Final = 10
 
 class PatchError(ValueError):
     """An operation cannot be applied to this document."""
+
+
+def merge_patch(document: Any, patch: Any) -> Any:
+    """Apply a JSON merge patch. Neither argument changes. Null fields inside the patch's lists are dropped too."""
+    return _mergepatch.merge_patch(document, _without_null_fields_in_lists(patch))
+
+
+def _without_null_fields_in_lists(patch: Any) -> Any:
+    if isinstance(patch, dict):
+        return {key: _without_null_fields_in_lists(value) for key, value in patch.items()}
+    return without_null_fields(patch)
+
+
+def without_null_fields(value: Any) -> Any:
+    """Return a copy of a value in which no object has a null field. Null items of lists stay."""
+    if isinstance(value, dict):
+        return {key: without_null_fields(child) for key, child in value.items() if child is not None}
+    if isinstance(value, list):
+        return [without_null_fields(item) for item in value]
+    return value
 
 
 def json_patch(document: Any, operations: Any) -> Any:
@@ -76,7 +100,7 @@ def _apply_operation(document: Any, operation: Any) -> tuple[Any, int]:
             raise PatchError(f"{operation['from']} cannot be moved into itself")
         document, value = _remove(document, source)
         return _add(document, path, value), 0
-    encoded = msgspec.json.encode(_find(document, source))
+    encoded = msgspec.json.encode(_find_member(document, source))
     return _add(document, path, msgspec.json.decode(encoded)), len(encoded)
 
 

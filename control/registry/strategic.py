@@ -1,312 +1,222 @@
 """Strategic merge patch, which merges list items by their merge keys.
 
 The schema gives each field's patch strategy and merge key. A list with the strategy "merge" is treated as a map, whose
-items are identified by the merge key. Any other list is replaced as a whole.
-
-If the schema has a composite key (x-kubernetes-list-map-keys, such as a port's number and protocol), that key is used,
-so that 53/UDP and 53/TCP remain separate items. A patch item with only the merge key refers to the single item that has
-that key. kubectl knows only merge keys, and repeats a key in `$setElementOrder` once for each item that should have it.
-Its patches are interpreted by that count (`_merge_counted`).
+items are identified by the merge key (see `mergelists`). Any other list is replaced as a whole, and so is an object
+with the strategy "replace".
 
 A patch may contain these directives:
 
-    $patch: delete | replace | merge          delete, replace or merge this object or list item
+    $patch: delete | replace                  empty or replace this object; delete this item or replace its list
     $retainKeys: [a, b]                       remove the object's other fields (for unions)
     $setElementOrder/FIELD: [...]             the order of the merged list
     $deleteFromPrimitiveList/FIELD: [...]     values to remove from a list of scalars
 
+A directive acts on an existing value. Where there is none, an object that contains `$patch` is dropped.
+
 Items that the patch lists take the patch's order. The other items keep their order, and the two groups are interleaved
 as in the original list.
 
-`apply_three_way` implements client-side `kubectl apply` without building a patch. It removes the fields that only the
-last applied manifest has, merges in the new manifest, and keeps the fields that other clients set.
+Source: k8s.io/apimachinery/pkg/util/strategicpatch.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from typing import Any, Final
 
-import msgspec
-
-from control.registry.schemas import KEY_DEFAULTS, Field, Schema
-from steersman.errors import bad_request
+from control.registry import mergelists
+from control.registry.mergelists import Identity, IndexedItem, full_key_of, hashable, merge_key_of
+from control.registry.patches import without_null_fields
+from control.registry.schemas import Field, Schema
+from steersman.document import Document
+from steersman.errors import ApiError, bad_request
 
 PATCH, RETAIN, ORDER, DELETE = "$patch", "$retainKeys", "$setElementOrder/", "$deleteFromPrimitiveList/"
-MERGE, RETAIN_KEYS = "merge", "retainKeys"
+MERGE, REPLACE, RETAIN_KEYS = "merge", "replace", "retainKeys"  # patch strategies
 _ANY: Final = Field(Schema("any"))
 
-Dict = dict[str, Any]
 
-
-def merge(schema: Schema, original: Dict, patch: Dict) -> Dict:
+def merge(schema: Schema, original: Document, patch: Document) -> Document:
     """Apply a strategic merge patch to an object that `schema` describes. Neither argument changes.
 
     Raises:
         ApiError: 400, the patch lacks a merge key or has an invalid directive.
     """
-    directive = patch.get(PATCH)
-    if directive == "replace":
-        return _strip_object_directives(patch)
-    if directive == "delete":
-        return {}
-    if directive not in (None, "merge"):
-        raise bad_request(f"$patch: {directive!r} is unknown: use merge, replace or delete")
-    result = dict(original)
-    retained = patch.get(RETAIN)
-    if retained is not None:
-        if not isinstance(retained, list):
-            raise bad_request("$retainKeys must be a list of field names")
-        if any(value is not None and not key.startswith("$") and key not in retained for key, value in patch.items()):
-            raise bad_request("$retainKeys must list every field that the patch sets")
-        result = {key: value for key, value in result.items() if key in retained}
+    if PATCH in patch:
+        return _replaced(patch)
+    result = _retained(original, patch)
     for key, value in patch.items():
-        if key.startswith("$"):
-            continue
-        field = _field(schema, key)
-        if value is None:
-            result.pop(key, None)
-        elif isinstance(value, dict):
-            existing = result.get(key)
-            if value.get(PATCH) == "delete":
-                result.pop(key, None)
-            else:
-                result[key] = merge(field.schema, existing if isinstance(existing, dict) else {}, value)
-        elif isinstance(value, list) and MERGE in field.strategy:
-            existing = result.get(key)
-            result[key] = _merge_list(
-                field.schema, existing if isinstance(existing, list) else [], value, key, patch.get(ORDER + key)
-            )
-        else:
-            result[key] = value
-    for key, values in patch.items():
-        if key.startswith((DELETE, ORDER)) and not isinstance(values, list):
+        if key.startswith((DELETE, ORDER)) and not isinstance(value, list):
             raise bad_request(f"{key} must be a list")
-        if key.startswith(DELETE):
-            name = key[len(DELETE) :]
-            if isinstance(result.get(name), list):
-                result[name] = [value for value in result[name] if value not in values]
-        elif key.startswith(ORDER) and key[len(ORDER) :] not in patch:
-            name = key[len(ORDER) :]
-            if isinstance(result.get(name), list):
-                identity = _identity_function(_field(schema, name).schema, name, result[name], values)
-                result[name] = _in_order(result[name], values, result[name], identity)
+    for key, value in patch.items():
+        if key == RETAIN or key.startswith((DELETE, ORDER)):
+            continue
+        result[key] = _merge_field(field_of(schema, key), result.get(key), value, key, patch.get(ORDER + key))
+        if result[key] is None:
+            del result[key]
+    for key, values in patch.items():
+        name = key.partition("/")[2]
+        items = result.get(name)
+        if key.startswith(DELETE) and isinstance(items, list):
+            deleted = set(map(hashable, values))
+            result[name] = [item for item in items if hashable(item) not in deleted]
+        elif key.startswith(ORDER) and isinstance(items, list) and name not in patch:
+            result[name] = _merge_list(field_of(schema, name).schema, items, [], name, values)
     return result
 
 
-def _field(schema: Schema, key: str) -> Field:
+def field_of(schema: Schema, key: str) -> Field:
+    """Return the field of an object or a map. An unknown field has no patch strategy."""
     if schema.type == "map" and schema.item is not None:
         return Field(schema.item)
     return schema.fields.get(key, _ANY)
 
 
-def _strip_directives(value: Any) -> Any:
-    """Remove nulls and directives from a patch value that has nothing to be merged with."""
-    return _strip_object_directives(value) if isinstance(value, dict) else value
+def _replaced(patch: Document) -> Document:
+    """Return the object that a patch with the `$patch` directive results in."""
+    if patch[PATCH] == "replace":
+        return {key: value for key, value in patch.items() if key != PATCH}
+    if patch[PATCH] == "delete":
+        return {}
+    raise _unknown_directive(patch[PATCH])
 
 
-def _strip_object_directives(value: Dict) -> Dict:
-    return {
-        key: _strip_directives(child) for key, child in value.items() if child is not None and not key.startswith("$")
-    }
+def _unknown_directive(directive: Any) -> ApiError:
+    return bad_request(f"$patch: {directive!r} is unknown: use replace or delete, or omit it to merge")
 
 
-Identity = Callable[[Any], Hashable]
+def _retained(original: Document, patch: Document) -> Document:
+    """Return a shallow copy of the object, without the fields that `$retainKeys` removes."""
+    if RETAIN not in patch:
+        return dict(original)
+    if not isinstance(patch[RETAIN], list):
+        raise bad_request("$retainKeys must be a list of field names")
+    retained = set(map(hashable, patch[RETAIN]))
+    for key, value in patch.items():
+        if value is not None and key not in retained and not key.startswith((RETAIN, DELETE, ORDER)):
+            raise bad_request("$retainKeys must list every field that the patch sets")
+    return {key: value for key, value in original.items() if key in retained}
 
 
-def _identity_function(schema: Schema, path: str, existing: list[Any], patch_items: list[Any]) -> Identity:
-    """Return a function that computes a list item's identity: the values of its keys, or a scalar item itself.
-
-    An item with only the merge key gets the identity of the single item in `existing` that has that key, unless another
-    of `patch_items` already refers to that item by its full key.
-    """
-    key = schema.merge_key
-    if not key:
-        return _hashable
-    keys = schema.list_keys if key in schema.list_keys else (key,)
-    by_merge_key: dict[Hashable, list[Hashable]] = {}
-    fully_keyed: set[Hashable] = set()
-
-    def identity(item: Any) -> Hashable:
-        if not isinstance(item, dict) or key not in item:
-            raise bad_request(f"each item of {path} must contain the merge key {key!r}")
-        same_key = by_merge_key.get(_hashable(item[key]), ())
-        if len(same_key) == 1 and same_key[0] not in fully_keyed and any(name not in item for name in keys):
-            return same_key[0]
-        return tuple(_hashable(item.get(name, KEY_DEFAULTS.get(name))) for name in keys)
-
-    if len(keys) > 1:
-        for item in existing:
-            full_key = identity(item)
-            if full_key not in by_merge_key.setdefault(_hashable(item[key]), []):
-                by_merge_key[_hashable(item[key])].append(full_key)
-        fully_keyed.update(
-            identity(item) for item in patch_items if isinstance(item, dict) and all(name in item for name in keys)
-        )
-    return identity
+def _merge_field(field: Field, existing: Any, value: Any, name: str, order: list[Any] | None) -> Any:
+    """Return a field's new value, or None if it is removed."""
+    if isinstance(value, dict) and isinstance(existing, dict):
+        return value if REPLACE in field.strategy else merge(field.schema, existing, value)
+    if isinstance(value, list) and isinstance(existing, list):
+        return _merge_list(field.schema, existing, value, name, order) if MERGE in field.strategy else value
+    return None if _is_directive(value) else _without_directives(without_null_fields(value))
 
 
-def _hashable(value: Any) -> Hashable:
-    return msgspec.json.encode(value) if isinstance(value, dict | list) else value
+def _is_directive(value: Any) -> bool:
+    return isinstance(value, dict) and PATCH in value
 
 
-def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str, order: Any) -> list[Any]:
-    assert schema.item is not None
-    identity = _identity_function(schema, path, original, patch)
-    if any(isinstance(item, dict) and item.get(PATCH) == "replace" for item in patch):
-        return [
-            _strip_directives(item) for item in patch if not (isinstance(item, dict) and item.get(PATCH) == "replace")
-        ]
-    if isinstance(order, list) and _is_counted(schema, order):
+def _without_directives(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _without_directives(child) for key, child in value.items() if not _is_directive(child)}
+    if isinstance(value, list):
+        return [_without_directives(item) for item in value if not _is_directive(item)]
+    return value
+
+
+def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str, order: list[Any] | None) -> list[Any]:
+    items = [item for item in patch if not _is_directive(item)]
+    directives = [item for item in patch if _is_directive(item)]
+    for directive in directives:
+        if directive[PATCH] not in ("delete", "replace"):
+            raise _unknown_directive(directive[PATCH])
+    if any(directive[PATCH] == "replace" for directive in directives):
+        return items
+    if order is not None and _is_counted(schema, original, order, path):
         return _merge_counted(schema, original, patch, path, order)
-    removed = {identity(item) for item in patch if isinstance(item, dict) and item.get(PATCH) == "delete"}
-    patch_items = [item for item in patch if not (isinstance(item, dict) and item.get(PATCH) == "delete")]
-    merged = {identity(item): item for item in original if identity(item) not in removed}
-    for item in patch_items:
-        item_id = identity(item)
-        if isinstance(item, dict):
-            merged[item_id] = merge(schema.item, merged.get(item_id, {}), item)
+    identity = mergelists.identity_function(schema, path, original, items)
+    remaining = _without_deleted(schema, original, directives, path, identity)
+    merged = _merge_items(schema, remaining, items, identity)
+    if order is None:
+        return mergelists.in_order(merged, items, len(remaining), identity)
+    _check_order(items, order, path, identity)
+    # As in Kubernetes, one new item for each deleted item counts as having been at the end of the list.
+    return mergelists.in_order(merged, order, len(original), identity)
+
+
+def _without_deleted(
+    schema: Schema, original: list[Any], directives: list[Document], path: str, identity: Identity
+) -> list[Any]:
+    """Apply delete directives. A directive that has only the merge key deletes every item with that key."""
+    deleted: set[Hashable] = set()
+    for directive in directives:
+        has_all_keys = all(name in directive for name in schema.list_keys)
+        deleted.add(identity(directive) if has_all_keys else merge_key_of(schema, directive, path))
+    return [item for item in original if deleted.isdisjoint((identity(item), merge_key_of(schema, item, path)))]
+
+
+def _merge_items(schema: Schema, original: list[Any], patch: list[Any], identity: Identity) -> list[Any]:
+    """Merge each item of the patch into the first item with its identity, or append it."""
+    if patch and not schema.merge_key:
+        return list({identity(item): item for item in (*original, *patch)}.values())
+    assert schema.item is not None
+    merged = list(original)
+    indexes = mergelists.first_indexes(original, identity)
+    for item in patch:
+        index = indexes.setdefault(identity(item), len(merged))
+        if index == len(merged):
+            merged.append(item)
         else:
-            merged[item_id] = item
-    requested_order = patch_items
-    if isinstance(order, list):
-        requested_order = order
-        order_indexes = {identity(item): index for index, item in enumerate(order)}
-        positions = [order_indexes.get(identity(item)) for item in patch_items]
-        if None in positions:
-            raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
-        if positions != sorted(positions, key=lambda position: position or 0):
-            raise bad_request(f"the order of the items in {path} does not match $setElementOrder/{path}")
-    return _in_order(list(merged.values()), requested_order, original, identity)
+            merged[index] = merge(schema.item, merged[index], item)
+    return merged
 
 
-def _is_counted(schema: Schema, order: list[Any]) -> bool:
-    """Whether the list has a composite key that `$setElementOrder` does not give in full."""
-    key, keys = schema.merge_key, schema.list_keys
-    if key not in keys or not all(isinstance(item, dict) and key in item for item in order):
+def _check_order(items: list[Any], order: list[Any], path: str, identity: Identity) -> None:
+    """Check that `$setElementOrder` lists the patch's items in the patch's order."""
+    unmatched = map(identity, order)
+    if order and not all(identity(item) in unmatched for item in items):
+        raise bad_request(f"$setElementOrder/{path} must list every item in the patch, in the same order")
+
+
+def _is_counted(schema: Schema, original: list[Any], order: list[Any], path: str) -> bool:
+    """Whether items share a merge key, and `$setElementOrder` lacks the keys that tell them apart."""
+    if not mergelists.ambiguous_keys(schema, path, original, order):
         return False
-    return any(name not in item for item in order for name in keys)
-
-
-IndexedItem = tuple[int | None, Any]  # an item's original index (None if it is new), and the item
+    return any(name not in item for item in order for name in schema.list_keys)
 
 
 def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: str, order: list[Any]) -> list[Any]:
     """Merge a patch that uses only merge keys into a list in which several items may share a merge key.
 
+    kubectl knows only merge keys, and repeats a key in `$setElementOrder` once for each item that should have it.
     For each key, every delete directive removes the last existing item. If `order` has more entries for the key than
     there are items left, the patch's last items are added as new. Its other items are merged into the existing ones.
     """
     assert schema.item is not None
-    key = schema.merge_key
     by_key: dict[Hashable, list[IndexedItem]] = {}
     for position, item in enumerate(original):
-        by_key.setdefault(_hashable(item.get(key)), []).append((position, item))
-    patch_items: dict[Hashable, list[Dict]] = {}
+        by_key.setdefault(merge_key_of(schema, item, path), []).append((position, item))
+    patch_items: dict[Hashable, list[Document]] = {}
     for item in patch:
-        if not isinstance(item, dict) or key not in item:
-            raise bad_request(f"each item of {path} must contain the merge key {key!r}")
-        same_key = by_key.setdefault(_hashable(item[key]), [])
-        if item.get(PATCH) != "delete":
-            patch_items.setdefault(_hashable(item[key]), []).append(item)
+        key = merge_key_of(schema, item, path)
+        same_key = by_key.setdefault(key, [])
+        if not _is_directive(item):
+            patch_items.setdefault(key, []).append(item)
         elif same_key:
             same_key.pop()
-    desired_counts = Counter(_hashable(item[key]) for item in order)
-    for key_value, items in patch_items.items():
-        if len(items) > desired_counts[key_value]:
+    ordered_keys = [merge_key_of(schema, item, path) for item in order]
+    desired_counts = Counter(ordered_keys)
+    for key, items in patch_items.items():
+        if len(items) > desired_counts[key]:
             raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
-        same_key = by_key[key_value]
-        merge_count = len(items) - min(len(items), max(0, desired_counts[key_value] - len(same_key)))
+        same_key = by_key[key]
+        merge_count = len(items) - min(len(items), max(0, desired_counts[key] - len(same_key)))
         for index, item in enumerate(items[:merge_count]):
             target = index if merge_count == len(same_key) else _target_index(schema, same_key, item)
             same_key[target] = same_key[target][0], merge(schema.item, same_key[target][1], item)
         same_key += ((None, merge(schema.item, {}, item)) for item in items[merge_count:])
-    ordered = [
-        by_key[key_value].pop(0) for key_value in (_hashable(item[key]) for item in order) if by_key.get(key_value)
-    ]
+    listed = [by_key[key].pop(0) for key in ordered_keys if by_key.get(key)]
     others = [indexed for same_key in by_key.values() for indexed in same_key]
-    return _interleaved(ordered, sorted(others, key=lambda indexed: indexed[0] or 0))
+    return mergelists.interleaved(listed, sorted(others, key=lambda indexed: indexed[0] or 0))
 
 
-def _target_index(schema: Schema, same_key: list[IndexedItem], item: Dict) -> int:
-    """Return the index of the item whose composite key matches the patch item, or 0 if none does."""
-
-    def keys(candidate: Dict) -> list[Any]:
-        return [candidate.get(name, KEY_DEFAULTS.get(name)) for name in schema.list_keys]
-
-    return next((index for index, (_, candidate) in enumerate(same_key) if keys(candidate) == keys(item)), 0)
-
-
-def _in_order(items: list[Any], order: list[Any], original: list[Any], identity: Identity) -> list[Any]:
-    """Sort the items that `order` lists into that order, and interleave the other items as in `original`."""
-    order_index = {identity(item): index for index, item in enumerate(order)}
-    original_index = {identity(item): index for index, item in enumerate(original)}
-    ordered = sorted(
-        (item for item in items if identity(item) in order_index), key=lambda item: order_index[identity(item)]
-    )
-    others = [item for item in items if identity(item) not in order_index]
-    others.sort(key=lambda item: original_index.get(identity(item), len(original_index)))
-    return _interleaved(
-        [(original_index.get(identity(item)), item) for item in ordered],
-        [(original_index.get(identity(item)), item) for item in others],
-    )
-
-
-def _interleaved(ordered: list[IndexedItem], others: list[IndexedItem]) -> list[Any]:
-    """Merge two lists by the items' original indexes, keeping the order within each list."""
-    result: list[IndexedItem] = []
-    while ordered and others:
-        left, right = others[0][0], ordered[0][0]
-        first = others if left is not None and right is not None and left < right else ordered
-        result.append(first.pop(0))
-    return [item for _, item in result + ordered + others]
-
-
-def apply_three_way(schema: Schema, last: Dict, desired: Dict, current: Dict) -> Dict:
-    """Return the result of applying `desired` to `current`, given the `last` applied manifest. Modifies no argument."""
-    result = dict(current)
-    for key in last:
-        if key not in desired:
-            result.pop(key, None)
-    for key, value in desired.items():
-        field = _field(schema, key)
-        previous, live = last.get(key), current.get(key)
-        if value is None:
-            result.pop(key, None)
-        elif isinstance(value, dict) and isinstance(live, dict):
-            applied = apply_three_way(field.schema, previous if isinstance(previous, dict) else {}, value, live)
-            result[key] = _retained(field, value, applied, live)
-        elif isinstance(value, list) and isinstance(live, list) and MERGE in field.strategy:
-            result[key] = _apply_list(field, previous if isinstance(previous, list) else [], value, live, key)
-        else:
-            result[key] = _strip_directives(value)
-    return result
-
-
-def _retained(field: Field, desired: Dict, merged: Dict, current: Dict) -> Dict:
-    """If a union changes, keep only the manifest's fields, because fields of the old variant would conflict with them."""
-    if RETAIN_KEYS not in field.strategy or merged == current:
-        return merged
-    return {key: value for key, value in merged.items() if key in desired}
-
-
-def _apply_list(field: Field, last: list[Any], desired: list[Any], current: list[Any], path: str) -> list[Any]:
-    schema = field.schema
-    assert schema.item is not None
-    identity = _identity_function(schema, path, current, desired)
-    previous, live = {identity(item): item for item in last}, {identity(item): item for item in current}
-    desired_ids = {identity(item) for item in desired}
-    if len(desired_ids) < len(desired):  # items with duplicate keys are not merged, and are left to validation
-        others = [item for item_id, item in live.items() if item_id not in desired_ids and item_id not in previous]
-        return [_strip_directives(item) for item in desired] + others
-    merged = {item_id: item for item_id, item in live.items() if item_id in desired_ids or item_id not in previous}
-    for item in desired:
-        item_id = identity(item)
-        existing = live.get(item_id)
-        if isinstance(item, dict) and isinstance(existing, dict):
-            applied = apply_three_way(schema.item, previous.get(item_id, {}), item, existing)
-            merged[item_id] = _retained(field, item, applied, existing)
-        else:
-            merged[item_id] = _strip_directives(item)
-    return _in_order(list(merged.values()), desired, current, identity)
+def _target_index(schema: Schema, same_key: list[IndexedItem], item: Document) -> int:
+    """Return the index of the item whose keys all match the patch item, or 0 if none does."""
+    full_key = full_key_of(schema, item)
+    return next((index for index, (_, other) in enumerate(same_key) if full_key_of(schema, other) == full_key), 0)

@@ -111,7 +111,7 @@ def test_retain_keys_switches_a_union(client: Any, deployment: Any) -> None:
         (JSON, [{"op": "nope"}], 422),
         (JSON, [{"op": "replace", "path": "", "value": 3}], 422),
         (JSON, [{"op": "replace", "path": "/kind", "value": "Secret"}], 400),
-        (STRATEGIC, {"spec": {"strategy": {"$retainKeys": ["type"], "rollingUpdate": {}}}}, 400),
+        (STRATEGIC, {"spec": {"$retainKeys": ["containers"], "hostname": "a"}}, 400),
         (STRATEGIC, {"spec": {"$setElementOrder/containers": 1}}, 400),
         ("yaml", {}, 400),
     ],
@@ -130,6 +130,64 @@ def test_renaming_by_patch_is_refused(client: Any, config_map: Any) -> None:
     document = patched(client, current, {"metadata": {"name": "other"}}, MERGE)
     with pytest.raises(ApiError, match=r"name of the object \(other\) does not match"):
         prepare_update(client.resource(current), document, current, client.context)
+
+
+def budget(**labels: str) -> Any:
+    spec = {"minAvailable": 1, "selector": {"matchLabels": labels}}
+    return {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": spec}
+
+
+def test_a_budgets_selector_is_replaced(client: Any) -> None:
+    document = patched(client, client.create(budget(app="db")), {"spec": {"selector": {"matchLabels": {"name": "db"}}}})
+    assert document["spec"]["selector"] == {"matchLabels": {"name": "db"}}
+
+
+@pytest.mark.parametrize(("before", "patch", "after"), [("TCP", "UDP", "UDP"), ("UDP", None, "TCP")])
+def test_the_protocol_of_a_port_can_be_patched(client: Any, service: Any, before: str, patch: Any, after: str) -> None:
+    service["spec"]["ports"] = [{"port": 80, "protocol": before}]
+    document = patched(client, client.create(service), {"spec": {"ports": [{"port": 80, "protocol": patch}]}})
+    assert document["spec"]["ports"] == [{"port": 80, "protocol": after, "targetPort": 80}]
+
+
+def test_deleting_a_port_number_deletes_it_for_every_protocol(client: Any, service: Any) -> None:
+    ports = [("u", 53, "UDP"), ("t", 53, "TCP"), ("w", 80, "TCP")]
+    service["spec"]["ports"] = [{"name": name, "port": port, "protocol": protocol} for name, port, protocol in ports]
+    document = patched(client, client.create(service), {"spec": {"ports": [{"port": 53, "$patch": "delete"}]}})
+    assert names(document["spec"]["ports"]) == ["w"]
+
+
+def test_a_patch_keeps_items_with_duplicate_keys(client: Any, pod: Any) -> None:
+    with_containers(pod, "a")["spec"]["containers"][0]["env"] = [
+        {"name": "A", "value": "1"},
+        {"name": "A", "value": "2"},
+    ]
+    patch = {"spec": {"containers": [{"name": "a", "env": [{"name": "A", "value": "3"}]}]}}
+    env = patched(client, client.create(pod), patch)["spec"]["containers"][0]["env"]
+    assert [variable["value"] for variable in env] == ["3", "2"]
+
+
+def test_delete_directive_empties_an_object(client: Any, pod: Any) -> None:
+    pod["spec"]["affinity"] = {"nodeAffinity": {}}
+    document = patched(client, client.create(pod), {"spec": {"affinity": {"$patch": "delete"}}})
+    assert document["spec"]["affinity"] == {}
+
+
+def test_an_item_that_replaces_another_follows_the_items_of_other_clients(client: Any, pod: Any) -> None:
+    current = client.create(with_containers(pod, "old", "injected"))
+    containers = [{"name": "new", "image": "x"}, {"name": "old", "$patch": "delete"}]
+    patch = {"spec": {"$setElementOrder/containers": [{"name": "new"}], "containers": containers}}
+    assert names(patched(client, current, patch)["spec"]["containers"]) == ["injected", "new"]
+
+
+def test_merge_patch_drops_null_fields_inside_lists(client: Any, pod: Any) -> None:
+    container = {"name": "a", "image": "a", "resources": {"requests": {"cpu": None}}}
+    document = patched(client, client.create(pod), {"spec": {"containers": [container]}}, MERGE)
+    assert document["spec"]["containers"][0]["resources"] == {}
+
+
+def test_json_patch_copies_a_missing_field_as_null(client: Any, config_map: Any) -> None:
+    document = patched(client, client.create(config_map), [{"op": "copy", "from": "/none", "path": "/data"}], JSON)
+    assert "data" not in document
 
 
 # --- apply ---
@@ -258,12 +316,32 @@ def test_apply_switches_a_union_without_naming_what_goes(client: Any, deployment
     assert volumes == [{"name": "a", "configMap": {"name": "x", "defaultMode": 420}}]
 
 
-def test_a_manifest_with_its_defaults_omitted_keeps_them(client: Any, deployment: Any) -> None:
+def test_apply_keeps_only_the_manifests_fields_of_a_union(client: Any, deployment: Any) -> None:
     deployment["spec"]["strategy"] = {"type": "RollingUpdate"}
     current = applied(client, None, deployment)
     current["spec"]["strategy"]["rollingUpdate"]["maxSurge"] = 5
     document = applied(client, current, deployment)
-    assert document["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == 5
+    assert document["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == "25%"
+
+
+def test_apply_replaces_a_budgets_selector(client: Any) -> None:
+    current = applied(client, None, budget(app="db"))
+    current["spec"]["selector"]["matchLabels"]["theirs"] = "1"
+    assert applied(client, current, budget(app="db"))["spec"]["selector"] == {"matchLabels": {"app": "db"}}
+
+
+def test_apply_keeps_the_node_port_when_the_protocol_changes(client: Any, service: Any) -> None:
+    service["spec"] |= {"type": "NodePort", "ports": [{"port": 53, "protocol": "TCP"}]}
+    current = applied(client, None, service)
+    current["spec"]["ports"][0]["nodePort"] = 30053
+    service["spec"]["ports"][0]["protocol"] = "UDP"
+    assert applied(client, current, service)["spec"]["ports"][0]["nodePort"] == 30053
+
+
+def test_apply_keeps_keys_that_start_with_a_dollar_sign(client: Any) -> None:
+    data = {"schema": {"$ref": "#/a"}}
+    manifest = {"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": {"name": "r"}, "revision": 1}
+    assert applied(client, None, {**manifest, "data": data})["data"] == data
 
 
 def test_an_object_that_was_not_applied_is_merged_into_with_a_warning(client: Any, config_map: Any) -> None:
