@@ -59,7 +59,7 @@ def restart(lab: Lab, host: str, service: str) -> None:
 
 
 def take_step(lab: Lab, writer: Writer, *words: str) -> None:
-    """One step, as docs/operating/security.md describes it."""
+    """One step, as docs/operating/certificates.md describes it."""
     topology = lab.topology
     copies = [f"--copy-to={topology.host_directory(host) / 'etc' / 'pki'}" for host in topology.controls]
     tool = ROOT / ".venv" / "bin" / "steer-control"

@@ -214,5 +214,5 @@ fi
 say "Cannot install ${required[*]:-${optional[*]}}: $problem"
 ! $needs_system_upgrade || die "Update the whole system first, and then try again: sudo dnf upgrade"
 say "Steersman never removes a package, and never upgrades a container runtime, Docker, a firewall, the SSH server or the kernel."
-[ "$manager" = apt ] || say "On Rocky Linux and RHEL, busybox comes from EPEL and containerd from Docker's repository (docs/start/requirements.md)."
+[ "$manager" = apt ] || say "On Rocky Linux and RHEL, busybox comes from EPEL and containerd from Docker's repository (docs/start/install.md)."
 die "To review the changes and decide yourself, run: sudo $command ${required[*]:-${optional[*]}}"

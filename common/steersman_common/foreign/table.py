@@ -39,7 +39,7 @@ USE_ACME: Final = "list the hosts under spec.tls, and see docs/guides/https.md f
 USE_GATEWAY_TLS: Final = "remove it, or use a Gateway to require client certificates (docs/reference/gateway-api.md)"
 USE_BACKEND_TLS: Final = f"backend certificates are verified only with {NGINX}proxy-ssl-verify on the Ingress"
 USE_POOL: Final = (
-    "the cluster has at most one address pool, set by --load-balancer-addresses (docs/operating/network.md)"
+    "the cluster has at most one address pool, set by --load-balancer-addresses (docs/operating/load-balancers.md)"
 )
 USE_DNS: Final = "DNS is built in, and reads only the ConfigMap kube-system/coredns-custom (docs/guides/dns.md)"
 USE_PROXIES: Final = "the built-in proxies have the Service ingress.kube-system"

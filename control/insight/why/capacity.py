@@ -15,7 +15,7 @@ from steersman_common.localvolumes import DISK_FULL, READ_ONLY
 from steersman_common.references import claim_names
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
-CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/storage.md)"
+CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"
 NOT_WRITABLE: Final = "cannot write to its volume"
 
 

@@ -42,7 +42,7 @@ def _no_address(view: View, service: Service) -> Explanation:
         cause = f"no controller of its loadBalancerClass {service.spec.load_balancer_class} has assigned one"
         return wrong("", cause, "check that the controller is running, or recreate the Service without the class")
     cause = "no load balancer address could be assigned to it"
-    remedy: Remedy = "use another port, or extend --load-balancer-addresses (docs/operating/network.md)"
+    remedy: Remedy = "use another port, or extend --load-balancer-addresses (docs/operating/load-balancers.md)"
     annotated = requested_addresses(service.metadata.annotations)
     if requested := service.spec.load_balancer_ip or (annotated and listed(annotated)):
         cause = f"its requested address {requested} could not be assigned"

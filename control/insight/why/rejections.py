@@ -15,7 +15,7 @@ from steersman.types import Event, Pod
 ADVICE: Final = {
     "Evicted": "raise the limit that it exceeded, or set resource requests that cover its needs",
     "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
-    "SysctlForbidden": "remove the sysctl, or allow it on each node (docs/operating/security.md#unsafe-sysctls)",
+    "SysctlForbidden": "remove the sysctl, or allow it on each node (docs/operating/hardening.md#unsafe-sysctls)",
     "PodOS": "nodes run only Linux pods: change os.name and the label kubernetes.io/os to linux",
     "NodePorts": "remove hostPort, or let the scheduler choose the node",
     "AppArmor": "enable AppArmor on the node, or remove appArmorProfile",

@@ -33,7 +33,7 @@ steersman_dns_ip: 10.96.0.10
 steersman_cluster_domain: cluster.local
 
 # The address pool for LoadBalancer Services: free addresses in the nodes' network, such as 192.0.2.200-192.0.2.220.
-# For clusters without a pool, see docs/operating/network.md.
+# For clusters without a pool, see docs/operating/load-balancers.md.
 steersman_load_balancer_addresses: ""
 
 # ipv4, dual or ipv6. With ipv6, every steersman_address is IPv6. See docs/operating/ipv6.md.
