@@ -24,13 +24,14 @@ from control.api.reads.objects import ObjectReader, check_namespace, unknown_sub
 from control.api.reads.watches import WatchReader
 from control.api.simulations import Settings, Simulations
 from control.api.writes.allocation import Allocator
+from control.api.writes.apply import ServerSideApply
 from control.api.writes.atomic import AtomicWrites
 from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
 from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
-from control.api.writes.patches import Patch, ServerSideApply
+from control.api.writes.patches import Patch
 from control.api.writes.plans import Apply, Create, Update
 from control.ca.identity import Caller
 from control.registry import Registry, Resource

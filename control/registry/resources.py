@@ -249,7 +249,14 @@ class Resource:
     @cached_property
     def ownership(self) -> managedfields.Kind:
         """The kind's description for tracking managed fields, without conversion to other versions."""
-        return managedfields.Kind(self.api_version, self.shape, self.has_status, self.status_metadata)
+        return managedfields.Kind(
+            self.api_version,
+            self.shape,
+            resource=self.qualified,
+            has_status=self.has_status,
+            status_metadata=self.status_metadata,
+            replicas_path=self.scale_paths.spec if "scale" in self.subresources else (),
+        )
 
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Document, list[str]]:
         """Parse a body of this kind, normalize it, fill in defaults; return it with the warnings.
@@ -309,10 +316,10 @@ class Resource:
         field = self.schema.fields.get("status")
         return {} if field is None or self.is_custom else zero_of(field.schema)
 
-    def normalize(self, document: Document, mode: str = STRICT, *, partial: bool = False) -> list[str]:
+    def normalize(self, document: Document, mode: str = STRICT) -> list[str]:
         """Like `normalize_and_default`, but without setting defaults."""
         try:
-            return structure.normalize(self.schema, self.check, document, mode, partial=partial)
+            return structure.normalize(self.schema, self.check, document, mode)
         except structure.DecodingError as error:
             raise bad_request(
                 f'{self.kind} in version "{self.version}" cannot be handled as a {self.kind}: {error}'

@@ -29,10 +29,8 @@ class DecodingError(ValueError):
     """A document does not match its schema."""
 
 
-def normalize(schema: Schema, check: Check, document: dict[str, Any], mode: str, *, partial: bool = False) -> list[str]:
+def normalize(schema: Schema, check: Check, document: dict[str, Any], mode: str) -> list[str]:
     """Normalize `document` to the schema, in place; return the warnings.
-
-    With `partial`, as for an apply configuration, missing required fields do not get their zero values.
 
     Raises:
         DecodingError: a value has the wrong type, or `mode` is Strict and a field is unknown.
@@ -43,7 +41,7 @@ def normalize(schema: Schema, check: Check, document: dict[str, Any], mode: str,
     if check.is_valid(document):
         return []
     unknown: list[str] = []
-    _Normalizer(unknown, partial=partial).value(schema, document, "")
+    _Normalizer(unknown, partial=False).value(schema, document, "")
     if not unknown or mode == IGNORE:
         return []
     messages = [f'unknown field "{path[:PATH_LIMIT]}"' for path in unknown[:CAUSE_LIMIT]]

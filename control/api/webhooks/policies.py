@@ -215,7 +215,7 @@ def _patched(request: Request, patch_type: str, patch: Any) -> Document:
         if patch_type == "JSONPatch":
             document = json_patch(registry.copy(request.subject), patch)
         else:
-            document = managedfields.merged(resource.shape, request.subject, patch)
+            document = managedfields.merge(resource.shape, request.subject, patch)
         if not isinstance(document, dict) or not isinstance(document.get("metadata"), dict):
             raise ValueError("the result of the patch is not a JSON object")
         document = registry.copy(document)

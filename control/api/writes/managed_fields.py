@@ -13,23 +13,36 @@ from typing import Final
 from control.api import conversion
 from control.api.context import ApiContext
 from control.ca.identity import Caller
-from control.registry import Resource, managedfields
+from control.registry import IGNORE, SCALES, Resource, codec, managedfields, to_scale
 from control.registry.fielderrors import ErrorList
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 
 CLIENT_MAX: Final = 256  # a client's name is truncated to this length, because the derived manager name is cached
+# Lists that Go writes as null if they are unset. A creator owns them if it sends `[]`, which normalization hides.
+_NULL_LISTS: Final = {
+    "ClusterRole": ("rules",),
+    "EndpointSlice": ("endpoints", "ports"),
+    "Role": ("rules",),
+}
 
 
 class ManagedFields:
-    """The managed fields of one write."""
+    """The managed fields of one write.
+
+    Attributes:
+        manager: the name of the write's field manager.
+        body: the body of a create request, and otherwise empty.
+    """
+
+    body = b""
 
     def __init__(self, context: ApiContext, options: pb.WriteOptions, caller: Caller) -> None:
         self._context = context
         self._requested_manager = options.field_manager
         fallback = options.cause.actor or caller.user
-        self._manager = self._requested_manager or managedfields.manager_of(
+        self.manager = self._requested_manager or managedfields.manager_of(
             options.client[:CLIENT_MAX], fallback[:CLIENT_MAX]
         )
 
@@ -51,11 +64,10 @@ class ManagedFields:
 
     def created(self, resource: Resource, document: Document, now: str) -> list[managedfields.Entry]:
         """Return the entries of an object that is created as `document`, before admission, at `now` (metav1.Time)."""
-        return managedfields.created(
-            resource.ownership,
-            document,
-            managedfields.FieldManager(self._manager, managedfields.UPDATE, resource.api_version, "", now),
-        )
+        writer = managedfields.FieldManager(self.manager, managedfields.UPDATE, resource.api_version, "", now)
+        if resource.kind in _NULL_LISTS and not resource.is_custom and self.body:
+            document = _with_lists_as_sent(document, _NULL_LISTS[resource.kind], self.body)
+        return managedfields.entries_after_create(resource.ownership, document, writer)
 
     async def updated(
         self, resource: Resource, old: Document, document: Document, subresource: str, now: str
@@ -64,46 +76,64 @@ class ManagedFields:
 
         `now` is a metav1.Time.
         """
-        if "managedFields" not in old["metadata"] and "managedFields" not in document["metadata"]:
+        stored = old["metadata"].get("managedFields", [])
+        sent = document["metadata"].get("managedFields", [])
+        if not stored and not sent:
             return []
-        manager = managedfields.FieldManager(
-            self._manager, managedfields.UPDATE, resource.api_version, subresource, now
-        )
-        kind = resource.ownership
-        versions = managedfields.versions_of(old, document, resource.api_version)
-        if not versions:
-            return managedfields.updated(kind, old, document, manager)
-        kind = self._with_versions(resource, versions)
-        return managedfields.updated(
-            kind, old, document, manager, await managedfields.differences(kind, old, document, subresource)
-        )
+        kind = self._kind(resource, [*stored, *sent])
+        if subresource != "scale":
+            writer = managedfields.FieldManager(
+                self.manager, managedfields.UPDATE, resource.api_version, subresource, now
+            )
+            return await managedfields.entries_after_update(kind, old, document, writer)
+        writer = managedfields.FieldManager(self.manager, managedfields.UPDATE, SCALES.api_version, subresource, now)
+        old_scale = managedfields.tracked_scale(kind, to_scale(resource, old), stored)
+        new_scale = managedfields.tracked_scale(kind, to_scale(resource, document), [])
+        scale_entries = await managedfields.entries_after_update(SCALES.ownership, old_scale, new_scale, writer)
+        return managedfields.entries_of_parent(kind, stored, scale_entries)
 
     async def applied(
         self, resource: Resource, live: Document, config: Document, subresource: str, *, force: bool
     ) -> managedfields.Applied:
-        """Apply a configuration to an object, and return the result with its entries. Raises ApiError Conflict."""
-        versions = managedfields.versions_of(live, live, resource.api_version)
-        kind = self._with_versions(resource, versions) if versions else resource.ownership
-        now = self._context.time().timestamp
-        manager = managedfields.FieldManager(self._manager, managedfields.APPLY, resource.api_version, subresource, now)
-        return await managedfields.applied(kind, live, config, manager, force=force)
+        """Apply a configuration to an object, and return the result with its entries. Raises ApiError Conflict.
 
-    def _with_versions(self, resource: Resource, versions: set[str]) -> managedfields.Kind:
-        """Return the resource's ownership rules, with conversions to and from those `versions` that are still served."""
+        For the scale subresource, the configuration and the resulting document are Scales.
+        """
+        stored = live["metadata"].get("managedFields", [])
+        kind = self._kind(resource, stored)
+        now = self._context.time().timestamp
+        writer = managedfields.FieldManager(self.manager, managedfields.APPLY, config["apiVersion"], subresource, now)
+        if subresource != "scale":
+            return await managedfields.apply(kind, live, config, writer, force=force)
+        scale = managedfields.tracked_scale(kind, to_scale(resource, live), stored)
+        result = await managedfields.apply(SCALES.ownership, scale, config, writer, force=force)
+        return result._replace(entries=managedfields.entries_of_parent(kind, stored, result.entries))
+
+    def _kind(self, resource: Resource, entries: list[managedfields.Entry]) -> managedfields.Kind:
+        """Return the resource's ownership rules, with conversions for the entries' versions that are still served."""
+        api_versions = managedfields.api_versions(entries, but=resource.api_version)
+        if not api_versions:
+            return resource.ownership
         others: dict[str, managedfields.Version] = {}
-        resources: dict[str, Resource] = {}
-        for version in versions:
+        for api_version in api_versions:
             try:
-                other = self._context.registry.find(api_version=version, kind=resource.kind)
+                other = self._context.registry.find(api_version=api_version, kind=resource.kind)
             except ApiError:
                 continue  # not served any more
             if other.prefix == resource.prefix:
-                resources[version] = other
-                others[version] = managedfields.Version(
-                    other.shape, partial(conversion.convert_version, source=resource, target=other)
+                others[api_version] = managedfields.Version(
+                    other.shape,
+                    convert=partial(conversion.convert_version, source=resource, target=other),
+                    convert_back=partial(conversion.convert_version, source=other, target=resource),
+                    replicas_path=other.ownership.replicas_path,
                 )
+        return dataclasses.replace(resource.ownership, others=others)
 
-        async def back(document: Document, version: str) -> Document:
-            return await conversion.convert_version(document, resources[version], resource)
 
-        return dataclasses.replace(resource.ownership, others=others, back=back)
+def _with_lists_as_sent(document: Document, names: tuple[str, ...], body: bytes) -> Document:
+    """Return the document with some of its empty lists as the request's body has them: `[]` or null."""
+    empty = [name for name in names if not document.get(name)]
+    if not empty:
+        return document
+    sent, _ = codec.parse(body, IGNORE)
+    return document | {name: sent.get(name) for name in empty}

@@ -307,6 +307,8 @@ class Change(Write):
         metadata = request.subject["metadata"]
         if entries:
             metadata["managedFields"] = entries
+        else:
+            metadata.pop("managedFields", None)
         await webhooks.mutate(request, view, self._webhook_responses)
         mutated = request.subject
         if request.resource.namespaced and mutated["metadata"].get("namespace") != metadata.get("namespace"):
@@ -414,7 +416,7 @@ class Create(Change):
     ) -> None:
         """`data` is the request's body. If `resource` is None, the body's apiVersion and kind select it."""
         super().__init__(context, allocator, options, caller)
-        self._data = data
+        self._data = self._managed_fields.body = data
         self._requested_namespace = namespace
         self._resource = resource
         self._decoded: tuple[Resource, Document, list[str]] | None = None

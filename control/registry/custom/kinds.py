@@ -68,11 +68,11 @@ class CustomKind(Resource):
         reversed_group = ".".join(reversed(self.group.split(".")))
         return self.tree.to_schema(f"{reversed_group}.{self.version}.{self.kind}")
 
-    def normalize(self, document: Document, mode: str = STRICT, *, partial: bool = False) -> list[str]:
+    def normalize(self, document: Document, mode: str = STRICT) -> list[str]:
         """Check metadata's structure and prune, in place; return the warnings. Raises ApiError 400."""
         envelope: Document = {name: document[name] for name in ("apiVersion", "kind", "metadata") if name in document}
         try:
-            warnings = structure.normalize(_ENVELOPE, _ENVELOPE_CHECK, envelope, mode, partial=partial)
+            warnings = structure.normalize(_ENVELOPE, _ENVELOPE_CHECK, envelope, mode)
         except structure.DecodingError as error:
             raise self._decoding_error(str(error)) from None
         document.update(envelope)

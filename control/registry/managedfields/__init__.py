@@ -1,20 +1,29 @@
 """Server-side apply (KEP-555): tracks field ownership, and merges apply configurations into objects.
 
-    fieldset    field sets in the FieldsV1 format
-    schemas     how a kind's documents divide into separately owned fields
-    walks       comparing and merging documents, and removing fields
-    check       validation of an apply configuration
-    entries     the entries of metadata.managedFields
-    ownership   how updates and applies change these entries
+    ownership       how a create or update changes the owners
+    apply           how an apply changes the object and its owners, using:
+      check           validation of an apply configuration
+      configuration   the fields of a configuration, and merging it into an object
+      pruning         removing the fields that a manager no longer applies
+      conflicts       the error for fields of other managers
+      lastapplied     kubectl's move from client-side apply
+    scale           the owners of a Scale
+    comparison      the difference between two documents
+    entries         the entries of metadata.managedFields
+    kind            a kind's versions and subresources
+    schemas         how a kind's documents divide into separately owned fields
+    fieldset        field sets in the FieldsV1 format
 
-All functions are pure. `FieldManager` supplies the time and the manager's name. Version conversion, which may call a
+No function does I/O. `FieldManager` supplies the time and the manager's name. Version conversion, which may call a
 webhook, is passed in as functions.
 
 As in Kubernetes, ownership is computed before admission and before the kind's create or update logic. Fields that
 admission plug-ins, allocators and the server add therefore have no owner.
 """
 
-from control.registry.managedfields.check import errors, message_of
+from control.registry.managedfields.apply import Applied, apply
+from control.registry.managedfields.check import message_of, review
+from control.registry.managedfields.configuration import merge
 from control.registry.managedfields.entries import (
     APPLY,
     MANAGER_MAX,
@@ -26,18 +35,10 @@ from control.registry.managedfields.entries import (
     manager_problem,
     same_but_time,
 )
-from control.registry.managedfields.ownership import (
-    Applied,
-    Kind,
-    Version,
-    applied,
-    created,
-    differences,
-    updated,
-    versions_of,
-)
+from control.registry.managedfields.kind import Kind, Version
+from control.registry.managedfields.ownership import api_versions, entries_after_create, entries_after_update
+from control.registry.managedfields.scale import entries_of_parent, tracked_scale
 from control.registry.managedfields.schemas import Shape, shape_of
-from control.registry.managedfields.walks import merged
 
 __all__ = [
     "APPLY",
@@ -49,17 +50,18 @@ __all__ = [
     "Kind",
     "Shape",
     "Version",
-    "applied",
-    "created",
-    "differences",
-    "errors",
+    "api_versions",
+    "apply",
+    "entries_after_create",
+    "entries_after_update",
+    "entries_of_parent",
     "initial_entries",
     "manager_of",
     "manager_problem",
-    "merged",
+    "merge",
     "message_of",
+    "review",
     "same_but_time",
     "shape_of",
-    "updated",
-    "versions_of",
+    "tracked_scale",
 ]

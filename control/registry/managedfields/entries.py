@@ -47,18 +47,24 @@ def identity(entry: Entry) -> tuple[str, str, str, str]:
     return entry.get("manager", ""), operation, version, entry.get("subresource", "")
 
 
-def new_entry(writer: FieldManager, fields: Fields) -> Entry:
+def new_entry(writer: FieldManager, fields: Fields, *, is_ordered: bool = False) -> Entry:
+    """Return a manager's entry. `is_ordered` says that the fields need no sorting."""
     entry: Entry = {
         "manager": writer.manager,
         "operation": writer.operation,
         "apiVersion": writer.api_version,
         "time": writer.time,
         "fieldsType": "FieldsV1",
-        "fieldsV1": fieldset.ordered(fields),
+        "fieldsV1": fields if is_ordered else fieldset.ordered(fields),
     }
     if writer.subresource:
         entry["subresource"] = writer.subresource
     return entry
+
+
+def with_fields(entry: Entry, fields: Fields) -> Entry:
+    """Return an entry with other fields."""
+    return entry if fields is entry["fieldsV1"] else {**entry, "fieldsV1": fields}
 
 
 def initial_entries(stored: list[Entry], sent: Any) -> list[Entry]:

@@ -26,11 +26,17 @@ import msgspec
 Fields = dict[str, Any]  # maps path elements to child nodes, recursively
 
 SELF: Final = "."
+ANY: Final = "*"  # matches every element, in the second argument of `within` only
 LEAF: Final[Fields] = {}  # safe to share, because nodes are never modified
 _ELEMENT_PREFIXES: Final = ("f:", "k:", "v:", "i:")
 
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 _decode = msgspec.json.Decoder().decode
+
+
+def is_member(node: Fields) -> bool:
+    """Whether a child node's own path is in the set, and not only paths below it."""
+    return not node or SELF in node
 
 
 def union(left: Fields, right: Fields) -> Fields:
@@ -111,7 +117,7 @@ def within(left: Fields, right: Fields) -> Fields:
     """Return the members of `left` that are members of `right` or their descendants: the complement of `without`."""
     result: Fields = {}
     for element, child in left.items():
-        other = right.get(element)
+        other = right.get(element, right.get(ANY))
         if other is None:
             continue
         if element == SELF or not other or SELF in other:
@@ -171,7 +177,7 @@ def paths(fields: Fields, prefix: str = "") -> Iterator[str]:
     """Yield the members' paths for messages, parents first: `.spec.containers[name="main"].image`."""
     children = [(element, child) for element, child in fields.items() if element != SELF]
     for element, child in sorted(children):
-        if not child or SELF in child:
+        if is_member(child):
             yield prefix + format_element(element)
     for element, child in sorted(children):
         if child:

@@ -14,10 +14,9 @@ from control.registry.managedfields import (
     FieldManager,
     Kind,
     Version,
-    applied,
-    differences,
+    apply,
+    entries_after_update,
     shape_of,
-    updated,
 )
 from control.registry.schemas import Field, Schema
 from steersman.errors import ApiError
@@ -49,12 +48,11 @@ async def to_v1(document: Any) -> Any:
     return renamed(document, "x/v1")
 
 
-async def back_to_v2(document: Any, version: str) -> Any:
-    assert version == "x/v1"
+async def back_to_v2(document: Any) -> Any:
     return renamed(document, "x/v2")
 
 
-KIND = Kind("x/v2", shape("count"), others={"x/v1": Version(shape("size"), to_v1)}, back=back_to_v2)
+KIND = Kind("x/v2", shape("count"), others={"x/v1": Version(shape("size"), to_v1, back_to_v2)})
 
 
 def entry(manager: str, operation: str, fields: Any, version: str = "x/v1") -> Any:
@@ -86,7 +84,7 @@ SIZE = {"f:spec": {"f:size": {}}}
 async def test_an_update_takes_a_field_under_its_other_name() -> None:
     old = stored(entry("a", UPDATE, {"f:spec": {"f:size": {}, "f:image": {}}}), count=1, image="i")
     new = stored(*old["metadata"]["managedFields"], count=2, image="i")
-    found = updated(KIND, old, new, who("b", UPDATE), await differences(KIND, old, new, ""))
+    found = await entries_after_update(KIND, old, new, who("b", UPDATE))
     assert {e["manager"]: (e["apiVersion"], e["fieldsV1"]) for e in found} == {
         "a": ("x/v1", {"f:spec": {"f:image": {}}}),
         "b": ("x/v2", {"f:spec": {"f:count": {}}}),
@@ -96,29 +94,29 @@ async def test_an_update_takes_a_field_under_its_other_name() -> None:
 async def test_a_conflict_names_the_field_as_its_owner_does() -> None:
     live = stored(entry("a", APPLY, SIZE), count=1)
     with pytest.raises(ApiError) as refused:
-        await applied(KIND, live, config(count=2), who("b"), force=False)
+        await apply(KIND, live, config(count=2), who("b"), force=False)
     assert refused.value.message == 'Apply failed with 1 conflict: conflict with "a": .spec.size'
-    forced = await applied(KIND, live, config(count=2), who("b"), force=True)
+    forced = await apply(KIND, live, config(count=2), who("b"), force=True)
     assert (forced.document["spec"], [e["manager"] for e in forced.entries]) == ({"count": 2}, ["b"])
 
 
 async def test_an_applier_that_moves_to_another_version_keeps_one_entry_and_removes_what_it_left_out() -> None:
     live = stored(entry("a", APPLY, {"f:spec": {"f:size": {}, "f:image": {}}}), count=1, image="i")
-    found = await applied(KIND, live, config(image="i"), who("a"), force=False)
+    found = await apply(KIND, live, config(image="i"), who("a"), force=False)
     assert found.document["spec"] == {"image": "i"}
     assert [(e["apiVersion"], e["fieldsV1"]) for e in found.entries] == [("x/v2", {"f:spec": {"f:image": {}}})]
 
 
 async def test_what_another_version_s_applier_owns_stays() -> None:
     live = stored(entry("a", APPLY, {"f:spec": {"f:count": {}}}, "x/v2"), entry("b", APPLY, SIZE), count=1, image="i")
-    found = await applied(KIND, live, config(), who("a"), force=False)
+    found = await apply(KIND, live, config(), who("a"), force=False)
     assert found.document["spec"] == {"count": 1, "image": "i"}
     assert [e["manager"] for e in found.entries] == ["b"]
 
 
 async def test_owners_at_a_version_that_is_gone_own_nothing() -> None:
     live = stored(entry("a", APPLY, SIZE, "x/v0"), count=1)
-    found = await applied(KIND, live, config(count=2), who("b"), force=False)
+    found = await apply(KIND, live, config(count=2), who("b"), force=False)
     assert [e["manager"] for e in found.entries] == ["b"]
 
 
@@ -127,8 +125,8 @@ async def test_a_port_of_the_same_number_and_another_protocol_is_another_port() 
     udp, tcp = {"name": "u", "port": 53, "protocol": "UDP"}, {"name": "t", "port": 53}  # TCP, as nobody says otherwise
     wanted = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "dns"}, "spec": {"ports": [udp]}}
     live = {"apiVersion": "v1", "kind": "Service", "metadata": {}}
-    first = await applied(service.ownership, live, wanted, who("a"), force=False)
+    first = await apply(service.ownership, live, wanted, who("a"), force=False)
     first.document["metadata"]["managedFields"] = first.entries
     wanted = {**wanted, "spec": {"ports": [udp, tcp]}}
-    second = await applied(service.ownership, first.document, wanted, who("a"), force=False)
+    second = await apply(service.ownership, first.document, wanted, who("a"), force=False)
     assert second.document["spec"]["ports"] == [udp, tcp]

@@ -7,7 +7,10 @@ from typing import Any
 import pytest
 
 from control.registry import REGISTRY
-from control.registry.managedfields import errors, fieldset, walks
+from control.registry.managedfields import fieldset, review
+from control.registry.managedfields.comparison import added_fields, compare
+from control.registry.managedfields.configuration import fields_of, merge
+from control.registry.managedfields.pruning import without_fields
 from control.registry.managedfields.schemas import KeyMissingError, Shape, shape_of
 from control.registry.schemas import Field, Schema
 
@@ -58,7 +61,7 @@ def test_a_configuration_owns_leaves_map_keys_and_members_but_no_structs() -> No
         "metadata": {"name": "x", "labels": {"a": "1"}},
         **containers({"name": "c", "image": "i", "ports": [{"containerPort": 80}], "command": ["a", "b"]}),
     }
-    assert walks.owned(POD, config) == {
+    assert fields_of(POD, config) == {
         "f:metadata": {"f:labels": {"f:a": {}}},
         "f:spec": {
             "f:containers": {
@@ -83,7 +86,7 @@ def test_what_a_creation_adds_has_pointers_and_maps_but_not_what_go_always_has()
             "selector": {"matchLabels": {}},
         },
     }
-    changed, removed = walks.compared(DEPLOYMENT, {}, new)
+    changed, removed = compare(DEPLOYMENT, {}, new)
     assert removed == {}
     assert changed == {
         "f:metadata": {"f:labels": {".": {}, "f:a": {}}},
@@ -105,14 +108,14 @@ def test_what_a_creation_adds_has_pointers_and_maps_but_not_what_go_always_has()
     ],
 )
 def test_only_what_differs_is_found(old: Any, new: Any, changed: Any, removed: Any) -> None:
-    found = walks.compared(CONFIG_MAP, old, new)
+    found = compare(CONFIG_MAP, old, new)
     assert found == tuple(fieldset.only(*path) if path else {} for path in (changed, removed))
 
 
 def test_custom_kinds_are_compared_by_their_schema() -> None:
     old = {"spec": {"open": {"a": 1}, "any": {"x": {"y": 1}}, "whole": {"a": "1"}, "set": ["a"], "plain": ["a"]}}
     new = {"spec": {"open": {"b": 1}, "any": {"x": {"y": 2}}, "whole": {"a": "2"}, "set": ["b"], "plain": ["b"]}}
-    changed, removed = walks.compared(CUSTOM, old, new)
+    changed, removed = compare(CUSTOM, old, new)
     assert changed == {
         "f:spec": {
             "f:open": {"f:b": {}},
@@ -126,7 +129,7 @@ def test_custom_kinds_are_compared_by_their_schema() -> None:
 
 
 def test_of_a_custom_kind_nothing_is_there_before_somebody_says_so() -> None:
-    changed, _ = walks.compared(CUSTOM, {}, {"spec": {"plain": ["a"]}})
+    changed, _ = compare(CUSTOM, {}, {"spec": {"plain": ["a"]}})
     assert changed == {"f:spec": {".": {}, "f:plain": {}}}
 
 
@@ -142,7 +145,7 @@ def test_of_a_custom_kind_nothing_is_there_before_somebody_says_so() -> None:
     ],
 )
 def test_members_keep_both_orders(live: str, config: str, expected: str) -> None:
-    merged = walks.merged(
+    merged = merge(
         POD,
         containers(*({"name": name, "image": "old"} for name in live)),
         containers(*({"name": name, "tty": True} for name in config)),
@@ -154,16 +157,19 @@ def test_members_keep_both_orders(live: str, config: str, expected: str) -> None
 
 def test_members_that_cannot_be_told_apart_are_replaced_by_the_configurations() -> None:
     live = {"spec": {"by": [{"n": "a", "v": 1}, {"n": "b"}, {"n": "a", "v": 2}]}}
-    merged = walks.merged(CUSTOM, live, {"spec": {"by": [{"n": "a", "v": 3}]}})
+    merged = merge(CUSTOM, live, {"spec": {"by": [{"n": "a", "v": 3}]}})
     assert merged["spec"]["by"] == [{"n": "a", "v": 3}, {"n": "b"}]
-    changed, _ = walks.compared(CUSTOM, live, merged)
-    assert changed == {"f:spec": {"f:by": {'k:{"n":"a"}': {}}}}
+    changed, _ = compare(CUSTOM, live, merged)
+    assert changed == {"f:spec": {"f:by": {'k:{"n":"a"}': {".": {}, "f:n": {}, "f:v": {}}}}}
 
 
-def test_reducing_takes_what_has_nothing_left_with_it() -> None:
+def test_a_map_that_loses_its_last_key_becomes_null() -> None:
     document = {"data": {"a": "1"}, "metadata": {"labels": {"x": "1", "y": "2"}, "name": "n"}}
     fields = {"f:data": {"f:a": {}}, "f:metadata": {"f:labels": {"f:x": {}}}}
-    assert walks.reduced(CONFIG_MAP, document, fields) == {"metadata": {"labels": {"y": "2"}, "name": "n"}}
+    assert without_fields(CONFIG_MAP, document, fields) == {
+        "data": None,
+        "metadata": {"labels": {"y": "2"}, "name": "n"},
+    }
     assert document["data"] == {"a": "1"}
 
 
@@ -173,6 +179,10 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
         ({"spec": {"foo": 1}}, ".spec.foo: field not declared in schema"),
         ({"spec": {"replicas": "2"}}, '.spec.replicas: expected numeric (int or float), got "2"'),
         ({"spec": {"replicas": True}}, ".spec.replicas: expected numeric (int or float), got true"),
+        (
+            {"spec": {"template": containers({"name": "a", "ports": [{"containerPort": 80, "foo": 1}]})}},
+            '.spec.template.spec.containers[name="a"].ports[containerPort=80,protocol="TCP"].foo: field not declared',
+        ),
         ({"spec": []}, ".spec: expected map, got []"),
         ({"metadata": {"labels": {"a": 1}}}, ".metadata.labels.a: expected string, got 1"),
         ({"metadata": {"finalizers": ["a", "a"]}}, '.metadata.finalizers: duplicate entries for key [="a"]'),
@@ -181,8 +191,8 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
             '.spec.template.spec.containers: duplicate entries for key [name="a"]',
         ),
         (
-            {"spec": {"template": containers({"image": "a"})}},
-            ".spec.template.spec.containers: element 0: associative list with keys has an element that omits key field",
+            {"spec": {"template": containers({"image": "a"}, {"image": "b"})}},
+            '.spec.template.spec.containers: duplicate entries for key [name=""]',
         ),
         (
             {"spec": {"template": containers(3)}},
@@ -191,17 +201,17 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
     ],
 )
 def test_what_cannot_be_applied_is_reported_with_its_path(config: Any, message: str) -> None:
-    (found,) = errors(DEPLOYMENT, config)
+    (found,) = review(DEPLOYMENT, config).errors
     assert found.startswith(message)
 
 
 def test_unknown_fields_of_an_open_object_can_be_applied() -> None:
-    assert errors(CUSTOM, {"spec": {"open": {"anything": [1, {"a": None}]}}}) == []
+    assert review(CUSTOM, {"spec": {"open": {"anything": [1, {"a": None}]}}}).errors == []
 
 
 def test_a_member_without_its_key_cannot_be_merged() -> None:
-    with pytest.raises(KeyMissingError, match='omits key field "n"'):
-        walks.merged(CUSTOM, {"spec": {"by": []}}, {"spec": {"by": [{"v": 1}]}})
+    with pytest.raises(KeyMissingError, match="omits all key fields"):
+        merge(CUSTOM, {"spec": {"by": [{"n": "a"}]}}, {"spec": {"by": [{"v": 1}]}})
 
 
 @pytest.mark.parametrize("kind", [POD, DEPLOYMENT, CONFIG_MAP, CUSTOM])
@@ -226,4 +236,4 @@ def test_a_new_object_has_the_fields_that_comparing_it_with_an_empty_one_gives(k
         "status": {},
     }
     empty = {"spec": {"strategy": {}}, "status": {}} if kind in (POD, DEPLOYMENT) else {}  # as Go writes the struct
-    assert walks.added(kind, document) == walks.compared(kind, empty, document)[0]
+    assert added_fields(kind, document) == compare(kind, empty, document)[0]
