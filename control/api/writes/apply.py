@@ -17,7 +17,7 @@ from control.api.writes.plans import Change, answering_scale, require_stored
 from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields
 from control.registry.custom.kinds import CustomKind
-from control.registry.custom.nulls import invalid_nulls
+from control.registry.custom.nulls import NullField, invalid_nulls
 from control.registry.managedfields import Entry, lastapplied
 from control.registry.strategy import STALE
 from control.store.interface import KeyValue
@@ -60,8 +60,7 @@ class Applying(Change):
             force = force or builtin_definitions.is_built_in(resource, live)
         try:
             result = await self._managed_fields.applied(resource, live, config, subresource, force=force)
-            document = codec.copy(result.document)
-            warnings += self._normalize(resource, document)
+            document = self._normalized(resource, result.document, config, warnings)
             if self._managed_fields.manager == lastapplied.KUBECTL:
                 lastapplied.update_annotation(document, sent)
             warnings += apply_hints.warnings(resource, config, result.previous_fields, document)
@@ -71,15 +70,23 @@ class Applying(Change):
         except ApiError as error:
             raise apply_hints.with_hints(error, resource, config) from None
 
-    def _normalize(self, resource: Resource, document: Document) -> list[str]:
-        """Normalize and default the result of a merge, in place. Return warnings about pruned fields."""
-        # Other writes drop the nulls that a custom kind's schema forbids. After an apply, validation refuses them.
-        nulls = invalid_nulls(resource.tree, document) if isinstance(resource, CustomKind) else []
+    def _normalized(self, resource: Resource, merged: Document, config: Document, warnings: list[str]) -> Document:
+        """Return the normalized and defaulted result of a merge, and add to `warnings`."""
+        document = codec.copy(merged)
+        refused_nulls: list[NullField] = []
+        if isinstance(resource, CustomKind) and (nulls := invalid_nulls(resource.tree, document)):
+            # Pruning leaves null where it has emptied an object or list. The configuration decides what is there.
+            for null in nulls:
+                del null.parent[null.name]
+            document = codec.copy(managedfields.merge(resource.shape, document, config))
+            refused_nulls = invalid_nulls(resource.tree, document)
+            if not refused_nulls:
+                warnings.append(apply_hints.emptied_warning(nulls[0].path))
         mode = registry.IGNORE if self._mode == registry.IGNORE else registry.WARN
-        warnings = resource.normalize_and_default(document, mode)
-        for parent, name in nulls:
-            parent[name] = None
-        return warnings
+        warnings += resource.normalize_and_default(document, mode)
+        for null in refused_nulls:
+            null.parent[null.name] = None  # normalization has dropped it, but after an apply validation must see it
+        return document
 
     async def _created(self, resource: Resource, document: Document, warnings: list[str], entries: list[Entry]) -> Plan:
         metadata = document["metadata"]

@@ -26,8 +26,7 @@ _AGGREGATED_RULES: Final = (
     "the manifest"
 )
 _NULL_IN_MANIFEST: Final = (
-    "Server-side apply does not drop a null, and an object or list becomes null when an apply removes its last field. "
-    "Omit the field from the manifest, or give it a value"
+    "Server-side apply does not drop a null. Omit the field from the manifest, or give it a value"
 )
 
 
@@ -38,6 +37,14 @@ def warnings(resource: Resource, config: Document, previous_fields: Fields, resu
     if resource.qualified == _CLUSTER_ROLES and _sets_aggregated_rules(config):
         return [f"rules: {_AGGREGATED_RULES}"]
     return []
+
+
+def emptied_warning(path: str) -> str:
+    """Return the warning for an apply that removes all contents of a custom resource's field, but not the field."""
+    return (
+        f"{path}: this apply removes the field's last contents. Kubernetes would make the field null, and refuse the "
+        "apply. There, omit the field from the manifest, or remove it with a patch first"
+    )
 
 
 def with_hints(error: ApiError, resource: Resource, config: Document) -> ApiError:

@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from control.registry.custom.schema import StructuralSchema
+from control.registry.fielderrors import at
 
 
-def invalid_nulls(schema: StructuralSchema, value: Any) -> list[tuple[dict[str, Any], str]]:
-    """Return the parent and the name of each null field that has a type, is not nullable and has no default."""
+class NullField(NamedTuple):
+    """A field that is null, although it has a type, is not nullable and has no default."""
+
+    parent: dict[str, Any]
+    name: str
+    path: str
+
+
+def invalid_nulls(schema: StructuralSchema, value: Any, path: str = "") -> list[NullField]:
+    """Return the forbidden nulls in a value, at any depth."""
     nulls = []
     if isinstance(value, list) and schema.items is not None:
-        for item in value:
-            nulls += invalid_nulls(schema.items, item)
+        for index, item in enumerate(value):
+            nulls += invalid_nulls(schema.items, item, at(path, index))
     elif isinstance(value, dict):
         for name, child in value.items():
             if child is not None and not isinstance(child, dict | list):
@@ -21,9 +30,9 @@ def invalid_nulls(schema: StructuralSchema, value: Any) -> list[tuple[dict[str, 
             if not isinstance(child_schema, StructuralSchema):
                 continue
             if child is not None:
-                nulls += invalid_nulls(child_schema, child)
+                nulls += invalid_nulls(child_schema, child, at(path, name))
             elif _forbids_null(child_schema):
-                nulls.append((value, name))
+                nulls.append(NullField(value, name, at(path, name)))
     return nulls
 
 

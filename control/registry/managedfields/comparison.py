@@ -102,7 +102,6 @@ def _compare_values(shape: Shape, old: Any, new: Any) -> _Nodes:
     new_has_parts = type(new) is container and len(new) > 0
     if not old_has_parts and not new_has_parts:
         return _REPLACED
-    assert container is not None
     # Null counts as an empty container. A value of another type, which is possible without a schema, is replaced.
     if old is None:
         old = container()

@@ -33,7 +33,7 @@ class Kind(IntEnum):
 
 
 LEAF, OBJECT, MAP, LIST, SET, DEDUCED = Kind
-_CONTAINERS: Final[dict[Kind, type]] = {OBJECT: dict, MAP: dict, DEDUCED: dict, LIST: list, SET: list}
+_CONTAINERS: Final[dict[Kind, Any]] = {OBJECT: dict, MAP: dict, DEDUCED: dict, LIST: list, SET: list}
 
 # Required structs, maps and lists that Go tags with `omitempty`.
 _REQUIRED_BUT_OMITTED: Final = frozenset(
@@ -128,7 +128,7 @@ class Shape:
         """`below_open` says that an enclosing object preserves unknown fields."""
         self.schema = schema
         self.kind = _kind(schema)
-        self.container = _CONTAINERS.get(self.kind)
+        self.container: Any = _CONTAINERS.get(self.kind)
         self.is_go_struct = is_go_struct
         self.fields = _LazyFields(self._resolve)
         self.key_defaults = _key_defaults(schema) if self.kind == LIST else {}

@@ -52,7 +52,8 @@ class Repair:
         suspects: The fields and list items that are not desired, and are next to one that was missing or different.
             Replicas, and items with a name of their own, such as sidecars, are not suspects.
         renamed: The suspects that are in the position of a missing list item, and differ from it only in their key.
-        has_filled_values: Whether somebody has set a field that should be empty. An apply ignores most empty values.
+        has_filled_values: Whether somebody has set a field that should be empty. Up to version 0.5.0, the server
+            ignores most empty values in an apply.
     """
 
     def __init__(self, current: Document, desired: Document) -> None:

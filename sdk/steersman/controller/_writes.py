@@ -100,6 +100,8 @@ def apply(desired: Document, current: Stored | None, manager: str) -> Create | P
     if any(entry["operation"] == "Update" for entry in own):
         applied = own[0] | {"operation": "Apply", "fieldsV1": _without_defaulted_structs(fields_of(own))}
         return patch(current, {"metadata": {"managedFields": [applied, *others]}})
+    if _is_built_in(desired["apiVersion"]):
+        desired = _without_nulls(desired)
     return Apply(desired, current.namespace, current.uid, current.metadata.resource_version)
 
 
@@ -119,6 +121,20 @@ def conflicts(changes: Any, original: Any, current: Any) -> bool:
         original, current = original or {}, current or {}
         return any(conflicts(value, original.get(field), current.get(field)) for field, value in changes.items())
     return bool(original != current)
+
+
+def _is_built_in(api_version: str) -> bool:
+    group = api_version.rpartition("/")[0]
+    return "." not in group or group.endswith(".k8s.io")
+
+
+def _without_nulls(value: Any) -> Any:
+    """Remove the fields that are None. They mean "unset", but a forced apply would take them from other managers."""
+    if isinstance(value, dict):
+        return {name: _without_nulls(child) for name, child in value.items() if child is not None}
+    if isinstance(value, list):
+        return [_without_nulls(item) for item in value]
+    return value
 
 
 def _without_defaulted_structs(fields: Document) -> Document:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
 import json
 from typing import Any
 
 import pytest
 
+from control.api.handlers import Handlers
 from control.registry.custom.kinds import kinds_of
 from steersman.errors import ApiError
 from steersman_common.changes import LAST_APPLIED
@@ -22,6 +24,8 @@ STRING = {"type": "string"}
 
 @pytest.fixture
 def cluster(api: Any) -> Patcher:
+    api.context = dataclasses.replace(api.context, registry=api.context.registry.copy())
+    api.handlers = Handlers(api.context)
     return Patcher(api)
 
 
@@ -145,6 +149,14 @@ async def test_null_in_a_field_that_is_not_nullable_is_refused(cluster: Patcher)
     define_widgets(cluster, a=STRING)
     with pytest.raises(ApiError, match=r'spec.a in body must be of type string: "null"\. .* Omit the field'):
         await cluster.apply(widget(a=None))
+
+
+async def test_emptying_an_object_stores_it_empty_with_a_warning(cluster: Patcher) -> None:
+    define_widgets(cluster, limits={"type": "object", "properties": {"a": STRING}})
+    await cluster.apply(widget(limits={"a": "1"}))
+    result = await cluster.apply(widget(limits={}))
+    assert result["spec"] == {"limits": {}}
+    assert cluster.warnings[0].startswith("spec.limits: this apply removes the field's last contents")
 
 
 async def test_null_in_a_field_with_a_default_gets_the_default(cluster: Patcher) -> None:
