@@ -3,6 +3,9 @@
 The first survivor becomes the only member of a cluster with a new ID. On any other old member, the same command finds
 that cluster and joins it. In both cases, the old Raft log is kept. The new cluster ID is recorded before the log
 changes, so a repeated run can tell its own result from a cluster that never needed recovery.
+
+Nothing is changed if the cluster has a leader, if a majority of the voters has survived, if another survivor has a more
+recent log, or if a member accepts connections but does not answer. Entries that may not have been committed are kept.
 """
 
 from __future__ import annotations

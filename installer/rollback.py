@@ -2,6 +2,9 @@
 
 The copy is in the release's directory, so it is deleted with the release. Keys, certificates and the file `first-start`
 are not restored, because they describe the cluster as it is now.
+
+The flags that connect a host to its cluster, and the members' security flags, keep their current values (`KEPT_FLAGS`).
+The restored files for the kernel, chrony and the network managers apply from the next boot.
 """
 
 from __future__ import annotations

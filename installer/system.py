@@ -1,6 +1,10 @@
 """Prepares the operating system: packages, kernel settings, the clock, network managers and containerd.
 
 Packages are only ever added. containerd keeps its configuration, because the agent works with any, including Docker's.
+
+Envoy and all Python packages are part of a release. Other programs come from the host. An update takes effect at the
+program's next run, and for a library at the server's next start. A node keeps its first copy of catatonit. After crun
+is removed, the node needs a reboot to switch to runc. After pigz or igzip is removed, containerd needs a restart.
 """
 
 from __future__ import annotations

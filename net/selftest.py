@@ -5,6 +5,9 @@ and the last address of the node's range, which no pod is given, and they vanish
 
 A busy host does not fail the test. The kernel delivers these packets, and a socket is always read once more after the last
 wait. Only the DNS query depends on another process, so it is given much longer.
+
+Each node tests the tunnel to a few Ready nodes, and reports it only if all of them keep failing. So a dead node causes
+no condition on the others. In a cluster of two nodes, both report a blocked tunnel.
 """
 
 from __future__ import annotations

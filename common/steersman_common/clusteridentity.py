@@ -1,4 +1,7 @@
-"""A cluster's origin, and the error for an agent and a control plane that share a CA but belong to different clusters."""
+"""A cluster's origin, and the error for an agent and a control plane that share a CA but belong to different clusters.
+
+A cluster is identified by the UID of its namespace kube-system, which a restored or recovered control plane keeps.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,10 @@ is never replaced.
 
 `steer cluster reconnect` tells a server where else to look for members. These addresses are only hints: the members
 are authenticated as always.
+
+The successor is the address in the old subnet, or else on the old interface. If that interface had the default route,
+it can also be the address of the new default route. A private address is never replaced by a public one, nor by an IPv4
+alias that the interface already had. When the configured address returns, the server uses it again.
 """
 
 from __future__ import annotations

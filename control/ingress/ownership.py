@@ -9,6 +9,10 @@ because an old object can be edited to name somebody else's host. Claims with th
 without these rules. They remain served beside each other, so that an upgrade interrupts nothing.
 
 A domain's tenants are the namespaces with routes on it. A namespace's tenure is the number of its first claim there.
+
+A wildcard rule keeps its paths on all hosts that it covers. A rule without a host owns no host, and gives way when a
+namespace names one. A Gateway with its own address conflicts with no other, but reservations apply to it. A Gateway's
+namespace does not conflict with the routes that the Gateway admits.
 """
 
 from __future__ import annotations

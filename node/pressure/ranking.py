@@ -1,4 +1,8 @@
-"""Chooses the pod to evict, in the kubelet's order (pkg/kubelet/eviction/helpers.go). No I/O."""
+"""Chooses the pod to evict, in the kubelet's order (pkg/kubelet/eviction/helpers.go). No I/O.
+
+For a disk, a pod's usage is its writable layers, logs and emptyDir volumes, and deleted files that it still has open.
+Unlike in the kubelet, a pod that uses too little to help is spared (`MIN_FREED`, `MIN_SHARE_OF_SHORTAGE`).
+"""
 
 from __future__ import annotations
 

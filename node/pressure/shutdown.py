@@ -3,6 +3,9 @@
 The manager holds a lock that delays a shutdown. When a shutdown begins, the node becomes NotReady and rejects new pods.
 The manager stops the ordinary pods, then the critical pods, waits until their statuses are reported, and releases the
 lock. If the shutdown is cancelled, the node becomes Ready again, and pods that were not yet stopped keep running.
+
+The agent raises logind's InhibitDelayMaxSec to cover the grace period. If another file overrides that, the grace
+periods are shortened, where the kubelet would turn the feature off.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 That limit keeps reserved memory from pods even when they allocate faster than the agent can evict: the kernel's OOM
 killer then chooses among pods only.
+
+Available memory is the least among the machine, the node's cgroup and the pods' cgroup. If a raised reservation leaves
+less than the pods use, the limit is lowered as their usage falls.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ reused, because two devices would not see each other's writes.
 Images never have ext4's `fast_commit`. `e2fsck -p` replays the journal after a crash, and version 1.47.0 then corrupts
 the file system if a synced file has reused the inode of a deleted directory. Leaving the replay to the kernel would not
 help: the feature is stored in the image, so an older agent would run e2fsck on it after a rollback.
+
+A mounted image grows at once only if the agent has CAP_SYS_RESOURCE. Otherwise it grows at its next mount.
 """
 
 from __future__ import annotations

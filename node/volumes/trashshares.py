@@ -2,6 +2,12 @@
 
 The namespaces with trash on a disk get equal shares of `GUARANTEED` of it. A volume within its namespace's share is
 erased only if the disk is nearly full. For evictions its space counts as free, so pods never suffer for it.
+
+The oldest volumes of the namespace with the most trash go first, and only as many as needed. Inodes are treated alike.
+
+- Less than a margin is free above the eviction threshold: volumes outside their namespace's share are erased.
+- A reserved volume needs space: its own namespace's volumes go first, and then those outside their share.
+- Less than the margin is free at all: volumes within their share go too, because running pods come first.
 """
 
 from __future__ import annotations

@@ -5,6 +5,10 @@ volume. The claim has the annotation `RESTORING` until it is bound, and a repeat
 
 Several nodes cannot swap their volumes in one step. So claims that are overwritten together have the annotation
 `SWAPPING` from before the first swap until after the last, and no pod starts on them meanwhile.
+
+A claim that is restored under another name has none of the original's labels, annotations and owners, so the original's
+tools neither use nor delete it. To overwrite a claim on another node, its current data is moved there first, so that it
+ends in the trash. If it cannot be moved, it stays behind as an orphan.
 """
 
 from __future__ import annotations

@@ -3,6 +3,12 @@
 References to the original namespace are redirected to the copy. The copy also gives up everything that both would
 share: hosts, addresses, storage outside claims, and the cluster-wide objects of Helm releases. The same rules apply to
 the manifests that Helm and `kubectl apply` have stored, which may have null in place of any field.
+
+- References change inside ConfigMaps and Secrets too, and so does an unrelated setting such as `namespace: shop`.
+- Custom resources lose their status, because it can name the original's external resources.
+- TCP and UDP routes on another namespace's Gateway are detached. Endpoints with fixed addresses keep them.
+- A claim without saved data starts empty. If its volume NAME was created by hand, it waits for the volume NAME-copy.
+- A Compose project keeps its name.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Backup hooks: commands that run in a pod before and after its volumes are copied. The annotations are Velero's."""
+"""Backup hooks: commands that run in a pod before and after its volumes are copied. The annotations are Velero's.
+
+A hook that is invalid or fails affects only its pod's volumes. The post hook runs as soon as the node has its copy. It
+also runs if the pre hook or the copy fails, and after Ctrl-C or SIGTERM. If the node is unreachable, it is retried
+until its timeout.
+"""
 
 from __future__ import annotations
 

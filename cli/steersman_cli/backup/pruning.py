@@ -1,4 +1,11 @@
-"""Deletes old backups by count, but never the last copy of a claim that still exists or is being restored."""
+"""Deletes old backups by count, but never the last copy of a claim that still exists or is being restored.
+
+Only complete backups count, separately for each cluster. A cluster that was installed again under the same name is
+another cluster. The existing claims come from each cluster's newest backup, and from the configured cluster if it
+responds. A partial backup goes early once enough newer partial backups have each of its volumes that still exists.
+
+Nothing is deleted if `restic check` fails, or if the newest complete backup or a claim's last copy cannot be read back.
+"""
 
 from __future__ import annotations
 

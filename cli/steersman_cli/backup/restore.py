@@ -3,6 +3,10 @@
 Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
 restore can be repeated, and then continues where it failed. A claim that ends without the saved files is reported as
 failed. The volumes of a namespace are overwritten together (`Restorer._together`).
+
+A namespace's claims come first. If one fails, no workload is created, unless a pod already uses that claim. Events,
+finished pods, the Jobs of CronJobs, and the pods and unfinished Jobs that a controller creates again are not restored.
+Finished Jobs are restored as finished.
 """
 
 from __future__ import annotations

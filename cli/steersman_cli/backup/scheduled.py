@@ -4,6 +4,9 @@ It checks the repository, or makes a backup, verifies it and prunes older backup
 
 It has the member's user and restrictions, and calls the API as `steer backup create` does. Only setting a schedule
 creates a repository, so a disk that is not mounted is an error and never gets replaced by an empty directory.
+
+A backup that cannot be read back is marked as damaged, and does not count. Pruning deletes only this cluster's
+scheduled backups. If pruning fails, the backup still counts, and the next one prunes.
 """
 
 from __future__ import annotations

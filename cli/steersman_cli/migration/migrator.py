@@ -2,6 +2,9 @@
 
 As in a restore, a claim names a PersistentVolume that is created only when the data is on the node. Once that volume
 exists, pods may have written to it, so the migration never writes to it again. The first failure ends the run.
+
+A namespace that was migrated completely is only verified: the run fails if a claim has lost its data, or if the
+source's files have changed. In any other namespace, each run creates the missing objects.
 """
 
 from __future__ import annotations

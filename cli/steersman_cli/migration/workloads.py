@@ -1,6 +1,9 @@
 """Decides which workloads are stopped in the source cluster.
 
 It also reports the workloads that cannot be stopped in the source, or must not start in the target.
+
+A webhook's server without claims keeps running, because the source's API needs it. The operator of stopped workloads is
+stopped if its webhooks check only its own resources.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The status of a Service that shares its address lists the ports that it holds, and nodes serve no others. So a Service
 that is edited to use another's port never receives that port's traffic.
+
+Such a Service keeps its other ports, and gets an `AllocationFailed` event. If it has no other port, it loses the
+address.
 """
 
 from __future__ import annotations

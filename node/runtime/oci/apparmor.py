@@ -2,6 +2,9 @@
 
 The default profile is Steersman's own, not containerd's. Older containerd versions generate a profile that blocks the
 signals of runc and crun on hosts with AppArmor 4, so that containers cannot be stopped.
+
+The profile denies mounts, and writes to the host's settings in /proc and /sys. A container may signal and trace only
+processes with the same profile.
 """
 
 from __future__ import annotations

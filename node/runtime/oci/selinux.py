@@ -1,6 +1,9 @@
 """The SELinux labels of a container that has `seLinuxOptions`, and of the files that it needs.
 
 Other containers get no label of their own, as under containerd's default configuration.
+
+Parts that the options leave out default to `system_u:system_r:container_t`, with two categories that are derived from
+the pod's UID. The root file system and the pod's own volumes get `container_file_t` with the container's level.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ are paused instead. All volumes of one export are frozen together, because a dat
 The copies are reflinks where the disk supports them, which takes no time and no space.
 
 Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
+That is the case on shared storage, and if the copy would fill the disk so far that pods are evicted or the trash is
+emptied.
 """
 
 from __future__ import annotations

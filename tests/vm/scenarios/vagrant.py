@@ -2,6 +2,10 @@
 
 The image already has the packages and a build of the release, which saves emulated time. With STEERSMAN_PLAIN_IMAGE=1,
 the machines install and build them.
+
+The image has the packages, partitions, GRUB, cloud-init and network configuration of Debian's, and kernel options that
+speed up emulation. Vagrant gets a fresh checkout with Windows line endings, and a PATH without Python, Ansible or a
+shell. STEERSMAN_CONTROL and STEERSMAN_NODES set the number of machines.
 """
 
 from __future__ import annotations
