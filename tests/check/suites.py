@@ -51,7 +51,7 @@ def _marked(suite: str) -> list[str]:
 _SCENARIOS = sorted(path.stem for path in ROOT.glob("tests/vm/scenarios/*.py") if path.stem != "vagrant")
 _SITE = "tests/provisioning/test_site.py"
 _UPGRADES = "python -u -m tests.provisioning.upgrades"
-_APISERVER = '"$(command -v kube-apiserver)"'
+_DIFFERENTIAL = "python -u -m tests.differential"
 _SUITES = (
     Suite("default", "Plain ./check: lint, and every module without a suite marker", (DEFAULT,), duration="25 min"),
     # Generated cases, of which the default suite runs a sample.
@@ -135,10 +135,10 @@ _SUITES = (
     ),
     Suite(
         "apiserver",
-        "Every kind's JSON compared with kube-apiserver's",
-        (f"scripts/compare-apiserver {_APISERVER}", f"scripts/compare-apiserver --ip-families {_APISERVER}"),
+        "The same generated requests to Kubernetes and to a member",
+        (f"{_DIFFERENTIAL}.serialization.compare", f"{_DIFFERENTIAL}.ipfamilies", f"{_DIFFERENTIAL} run"),
+        {"DIFFERENTIAL_SEQUENCES": "1000"},
         needs=("root", "kube-apiserver"),
-        duration="<1 min",
     ),
     Suite("nginx", "Envoy compared with nginx for the same Ingresses", ("scripts/compare-nginx",), duration="<1 min"),
     Suite(

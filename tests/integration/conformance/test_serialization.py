@@ -1,4 +1,4 @@
-"""Every way of reading an object gives the JSON that Kubernetes gives. scripts/compare-apiserver checks every kind."""
+"""Every way of reading an object gives the JSON that Kubernetes gives. `./check apiserver` checks every kind."""
 
 from __future__ import annotations
 

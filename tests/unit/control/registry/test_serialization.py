@@ -8,7 +8,7 @@ from typing import Any
 from control.api.rest.serialized import SerializedObjects
 from control.registry import IGNORE, JSON, REGISTRY, apply_patch
 from control.registry.kinds.events import EVENTS
-from tests.apiserver.skeletons import RECORDED, added_by_steersman, differing_fields, skeletons
+from tests.differential.serialization.skeletons import RECORDED, added_by_steersman, differing_fields, skeletons
 
 STORED_KINDS = [resource for resource in REGISTRY.resources if not resource.virtual and not resource.is_custom]
 

@@ -14,7 +14,7 @@ from control.api.rest import gnostic
 from control.api.rest.openapi import OpenApi, build
 from control.registry import REGISTRY, enums, schemas
 from control.registry.custom.kinds import version_order
-from tests.apiserver.openapi import definitions_of, differences, missing
+from tests.differential.serialization.openapi import definitions_of, differences, missing
 
 
 def fields(data: bytes) -> Iterator[tuple[int, bytes | int]]:

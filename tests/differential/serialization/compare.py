@@ -1,4 +1,4 @@
-"""Compares a member's JSON with a real kube-apiserver's: see scripts/compare-apiserver.
+"""Compares a member's JSON with a real kube-apiserver's. `--record` rewrites empty-fields.json.
 
 First, both servers get the same requests for an example of every kind. Then skeletons are written directly into
 Kubernetes' etcd, which needs no valid objects and therefore reaches every struct.
@@ -11,28 +11,29 @@ import asyncio
 import base64
 import json
 import re
-import subprocess
 import sys
-from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager, suppress
+from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 import aiohttp
-from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from control.registry import REGISTRY, Resource
 from control.registry.managedfields.fieldset import paths
-from tests.apiserver.skeletons import EMPTY, RECORDED, added_by_steersman, added_fields, differing_fields, skeletons
+from tests.differential.serialization.skeletons import (
+    EMPTY,
+    RECORDED,
+    added_by_steersman,
+    added_fields,
+    differing_fields,
+    skeletons,
+)
+from tests.differential.servers import ETCD, apiserver_beside, enter_closed_network
 from tests.integration.conformance.conftest import MERGE, TABLE
 from tests.integration.served import InProcessCluster, Rest
 from tests.support.kinds import EXAMPLES, example_of, path_of
 
-ETCD = "http://127.0.0.1:2379"
-PORT = 16443
-START_TIMEOUT_S = 300
 METADATA = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io"
 REPORTER = {"reportingInstance": "a", "action": "Bind", "reason": "Bound", "eventTime": "2026-01-01T00:00:00.000000Z"}
 VERSION = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
@@ -57,52 +58,6 @@ EXPECTED = (
     r"(\.validationActions|\.parentRef|daemonsets \.metadata\.annotations\S*): owned only in Kubernetes",
     r"certificatesigningrequests \.spec\.\w+: owned only in Steersman",
 )
-
-
-@asynccontextmanager
-async def kubernetes(
-    program: Path, cluster: InProcessCluster, service_cidrs: str = "10.96.0.0/16"
-) -> AsyncIterator[Rest]:
-    """Run etcd and kube-apiserver with the member's certificates, and yield the administrator's client."""
-    directory = cluster.folder
-    key, certificate = directory / "control-1" / "member.key", directory / "control-1" / "member.crt"
-    token_key = directory / "tokens.key"  # Kubernetes cannot sign tokens with the member's Ed25519 key
-    token_key.write_bytes(
-        generate_private_key(SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
-    )
-    flags = {
-        "etcd-servers": ETCD,
-        "secure-port": PORT,
-        "advertise-address": "192.0.2.9",
-        "tls-cert-file": certificate,
-        "tls-private-key-file": key,
-        "client-ca-file": directory / "ca" / "ca.crt",
-        "service-account-key-file": token_key,
-        "service-account-signing-key-file": token_key,
-        "service-account-issuer": "https://kubernetes.default.svc",
-        "service-cluster-ip-range": service_cidrs,
-    }
-    commands = (
-        ["etcd", "--data-dir", str(directory / "etcd")],
-        [str(program), *(f"--{name}={value}" for name, value in flags.items())],
-    )
-    with ExitStack() as stack:
-        log = stack.enter_context((directory / "kubernetes.log").open("w"))
-        for command in commands:
-            process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))  # noqa: ASYNC220
-            stack.callback(process.kill)
-        rest = Rest(PORT, cluster.tls())
-        cluster.clients.append(rest)
-        async with asyncio.timeout(START_TIMEOUT_S):
-            while True:
-                if process.poll() is not None:
-                    sys.exit((directory / "kubernetes.log").read_text()[-2000:])
-                with suppress(aiohttp.ClientError):
-                    if (await rest.get("/readyz")).status == 200:
-                        break
-                await asyncio.sleep(0.5)
-        await rest.made("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
-        yield rest
 
 
 async def responses(rest: Rest, path: str, body: dict[str, Any]) -> dict[str, Any]:
@@ -163,11 +118,11 @@ def owned_fields(document):
     return {path for entry in document["metadata"].get("managedFields", ()) for path in paths(entry["fieldsV1"])}
 
 
-async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
+async def compare(directory: Path, *, record: bool) -> list[str]:
     problems: list[str] = []
     ours: dict[str, Any] = {}
     theirs: dict[str, Any] = {}
-    async with InProcessCluster(directory, 1) as cluster, kubernetes(program, cluster) as real:
+    async with InProcessCluster(directory, 1) as cluster, apiserver_beside(cluster) as real:
         member = cluster.rest()
         await member.until("/api/v1/namespaces/default/serviceaccounts/default", lambda answer: answer.status == 200)
         for index, (version, plural) in enumerate(EXAMPLES | FURTHER_EXAMPLES):
@@ -202,11 +157,11 @@ async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("program", type=Path)
     parser.add_argument("--record", action="store_true")
     arguments = parser.parse_args()
+    enter_closed_network()
     with TemporaryDirectory() as directory:
-        problems = asyncio.run(compare(arguments.program, Path(directory), record=arguments.record))
+        problems = asyncio.run(compare(Path(directory), record=arguments.record))
     print(*problems, f"{len(problems)} differences", sep="\n")
     sys.exit(bool(problems))
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from control.ranges.dualstack import Ipv6Ranges
 from steersman_common.ipfamilies import IPV6_SERVICE_RANGE, family_of
-from tests.apiserver.compare import kubernetes
+from tests.differential.servers import SERVICE_CIDR, apiserver_beside, enter_closed_network
 from tests.integration.conformance.conftest import MERGE
 from tests.integration.served import Answer, InProcessCluster, Rest
 
@@ -52,10 +52,10 @@ async def outcomes(rest: Rest) -> dict[str, tuple[object, str]]:
     return {request: (summary(answer), answer.json.get("message", "")) for request, answer in answers.items()}
 
 
-async def compare(program: Path, directory: Path) -> bool:
+async def compare(directory: Path) -> bool:
     async with (
         InProcessCluster(directory, 1, dual_stack=Ipv6Ranges()) as cluster,
-        kubernetes(program, cluster, f"10.96.0.0/16,{IPV6_SERVICE_RANGE}") as real,
+        apiserver_beside(cluster, f"{SERVICE_CIDR},{IPV6_SERVICE_RANGE}") as real,
     ):
         ours, theirs = await outcomes(cluster.rest()), await outcomes(real)
     differing = [request for request in ours if ours[request][0] != theirs[request][0]]
@@ -66,5 +66,6 @@ async def compare(program: Path, directory: Path) -> bool:
 
 
 if __name__ == "__main__":
+    enter_closed_network()
     with TemporaryDirectory() as temporary:
-        sys.exit(asyncio.run(compare(Path(sys.argv[1]), Path(temporary))))
+        sys.exit(asyncio.run(compare(Path(temporary))))

@@ -1,0 +1,1 @@
+"""Sends the same generated sequences to Kubernetes and to Steersman: see docs/internals/differential.md."""

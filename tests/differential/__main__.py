@@ -1,0 +1,128 @@
+"""The command line: `python -m tests.differential --help`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from tests.check.parts import ROOT
+from tests.differential import results, servers
+from tests.differential.areas import AREAS, choose_area
+from tests.differential.campaign import Campaign, in_parallel, prepare
+from tests.differential.engine.client import Cluster
+from tests.differential.engine.runner import Clusters
+from tests.differential.inputs.corpus import Corpus
+from tests.differential.results import Result
+
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+SETTINGS = "STEERSMAN_DIFFERENTIAL_"
+
+
+@dataclass(frozen=True)
+class Options:
+    kubernetes: Path | None
+    steersman: Path | None
+    corpus: Path | None
+    threads: int
+    output: Path
+
+
+@click.group(context_settings={"show_default": True})
+@click.option(
+    "--kubernetes", type=FILE, help="Kubeconfig of a running Kubernetes. Without it, both servers are started."
+)
+@click.option("--steersman", type=FILE, help="Kubeconfig of a running member. Use only clusters that you can discard.")
+@click.option("--corpus", type=FILE, envvar=f"{SETTINGS}CORPUS", help="Further manifests: see inputs/corpus.py.")
+@click.option("--threads", default=24, envvar=f"{SETTINGS}THREADS", help="Sequences that run at the same time.")
+@click.option("--output", type=Path, default=ROOT / "build/differential.jsonl", help="File for the results.")
+@click.pass_context
+def main(context: click.Context, **options) -> None:
+    """Send the same sequences of requests to Kubernetes and to Steersman. Fails on an unlisted difference."""
+    if bool(options["kubernetes"]) != bool(options["steersman"]):
+        raise click.UsageError("give both --kubernetes and --steersman, or neither")
+    context.obj = Options(**options)
+
+
+@main.command()
+@click.argument("areas", nargs=-1, type=click.Choice(list(AREAS)), envvar=f"{SETTINGS}AREAS")
+@click.option("--seed", default=0, envvar=f"{SETTINGS}SEED", help="Seed of the first sequence. The others follow it.")
+@click.option("--sequences", default=300, type=click.IntRange(1), envvar=f"{SETTINGS}SEQUENCES")
+@click.pass_obj
+def run(options: Options, areas: tuple[str, ...], seed: int, sequences: int) -> None:
+    """Generate and run sequences of these areas, or of all."""
+    names = list(areas or AREAS)
+    tasks = [Result(choose_area(names, number), number) for number in range(seed, seed + sequences)]
+    with _campaign(options, tasks) as campaign:
+        _finish(options, in_parallel(campaign.generate, tasks, options.threads))
+
+
+@main.command()
+@click.argument("file", type=FILE)
+@click.pass_obj
+def replay(options: Options, file: Path) -> None:
+    """Run the failed sequences of a results file again."""
+    _revisit(options, file, Campaign.replay)
+
+
+@main.command()
+@click.argument("file", type=FILE)
+@click.option("--seconds", default=60.0, help="Time limit for each sequence.")
+@click.pass_obj
+def shrink(options: Options, file: Path, seconds: float) -> None:
+    """Drop steps and fields from the failed sequences of a results file, while their first difference remains."""
+    _revisit(options, file, lambda campaign, task: campaign.shrink(task, seconds))
+
+
+@main.command()
+@click.argument("files", nargs=-1, required=True, type=FILE)
+def report(files: tuple[Path, ...]) -> None:
+    """Print the report for some results files."""
+    print(results.report([result for file in files for result in results.read(file)]))
+
+
+def _revisit(options: Options, file: Path, work: Callable[[Campaign, Result], Result]) -> None:
+    tasks = [result for result in results.read(file) if result.failed and result.steps]
+    if not tasks:
+        raise click.ClickException(f"no sequence in {file} has an unlisted difference")
+    with _campaign(options, tasks) as campaign:
+        _finish(options, in_parallel(lambda task: work(campaign, task), tasks, options.threads))
+
+
+@contextmanager
+def _campaign(options: Options, tasks: list[Result]) -> Iterator[Campaign]:
+    with ExitStack() as stack:
+        kubeconfigs = options.kubernetes, options.steersman
+        if options.kubernetes is None:
+            servers.enter_closed_network()
+            directory = Path(stack.enter_context(TemporaryDirectory()))
+            servers.create_certificates(directory)
+            kubeconfigs = [stack.enter_context(start(directory)) for start in (servers.kubernetes, servers.member)]
+        kubernetes = stack.enter_context(closing(Cluster(kubeconfigs[0], has_caches=True)))
+        steersman = stack.enter_context(closing(Cluster(kubeconfigs[1])))
+        uses_corpus = any(AREAS[task.area].uses_corpus for task in tasks)
+        corpus = Corpus(options.corpus if uses_corpus else None)
+        prepare(kubernetes, steersman, corpus)
+        if uses_corpus:
+            corpus.discover(kubernetes, steersman)
+        yield Campaign(Clusters(kubernetes, steersman), corpus)
+
+
+def _finish(options: Options, outcomes: Iterable[Result]) -> None:
+    """Write each result as it comes, so that an interrupted run keeps them. Then report and exit."""
+    options.output.parent.mkdir(parents=True, exist_ok=True)
+    with options.output.open("wb", buffering=0) as file:
+        for result in outcomes:
+            file.write(results.encode(result))
+    finished = results.read(options.output)
+    print(results.report(finished), f"\nThe results are in {options.output}.", sep="\n")
+    sys.exit(any(result.failed for result in finished))
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m tests.differential")

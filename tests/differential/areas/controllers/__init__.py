@@ -1,0 +1,1 @@
+"""Sequences for the controllers, on nodes that do not exist. After each change, both clusters settle."""

@@ -1,0 +1,1 @@
+"""Performs sequences of steps on two clusters, and compares the responses."""

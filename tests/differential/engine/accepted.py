@@ -1,0 +1,64 @@
+"""Matches differences against accepted.toml, which describes its format."""
+
+from __future__ import annotations
+
+import json
+import re
+import tomllib
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+
+import msgspec
+
+from tests.differential.engine.steps import Step
+
+if TYPE_CHECKING:
+    from tests.differential.engine.differences import Difference
+
+FILE = Path(__file__).parents[1] / "accepted.toml"
+
+
+class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+    category: Literal["documented", "wording", "timing", "version", "kubernetes-fault"]
+    field: str
+    row: str = ""
+    reason: str = ""
+    verb: str = ".*"
+    resource: str = ".*"
+    kubernetes: str = ".*"
+    steersman: str = ".*"
+    message: str = ""
+    request: str = ""
+    history: str = ""
+    ends_sequence: bool = False
+
+    def matches(self, difference: Difference, steps: list[Step]) -> bool:
+        return bool(
+            re.fullmatch(self.field, difference.field)
+            and re.fullmatch(self.verb, difference.verb)
+            and re.fullmatch(self.resource, difference.resource)
+            and re.fullmatch(self.kubernetes, json.dumps(difference.kubernetes))
+            and re.fullmatch(self.steersman, json.dumps(difference.steersman))
+            and re.search(self.message, difference.message, re.DOTALL)
+            and re.search(self.request, _describe(_last_request(steps)))
+            and (not self.history or re.search(self.history, " ".join(map(_describe, steps))))
+        )
+
+
+@cache
+def entries() -> dict[str, Entry]:
+    return msgspec.convert(tomllib.loads(FILE.read_text()), dict[str, Entry])
+
+
+def find(difference: Difference, steps: list[Step]) -> str:
+    """Return the name of the first entry that accepts a difference in the last of these steps, or ""."""
+    return next((name for name, entry in entries().items() if entry.matches(difference, steps)), "")
+
+
+def _last_request(steps: list[Step]) -> Step:
+    return next(step for step in reversed(steps) if step.verb not in ("settle", "again", "wait"))
+
+
+def _describe(step: Step) -> str:
+    return f"{step.verb} {step.path} {json.dumps(step.query)} {json.dumps(step.body)}"

@@ -1,0 +1,103 @@
+"""Finds the differences between two observations, and decides whether a sequence can continue after them."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, replace
+
+from tests.differential.engine import accepted
+from tests.differential.engine.documents import ABSENT, Json, differing_values
+from tests.differential.engine.steps import Step
+
+MAX_PER_STEP = 16
+# After a difference in these fields, both clusters still store the same spec.
+_SUPERFICIAL = re.compile(
+    r"\.(reason|causes|warned|columns|rows|items|remaining|events|noop|values|compiles)"
+    r"|\.object\.(status|metadata\.generation)|.*last-applied"
+)
+
+
+@dataclass(frozen=True)
+class Difference:
+    """One value that differs.
+
+    Attributes:
+        step: the index of the step that showed it.
+        resource: such as `pods/status`. For a step without a path, that of the last request.
+        field: the path in the observation.
+        message: the errors or warnings of both clusters.
+        accepted_as: the name of its entry in accepted.toml, if it has one.
+    """
+
+    step: int
+    verb: str
+    resource: str
+    field: str
+    kubernetes: Json
+    steersman: Json
+    message: str = ""
+    accepted_as: str = ""
+
+    @property
+    def signature(self) -> str:
+        """Describe the difference without the names and values of one example."""
+        field = re.sub(r'(\.spec\.jobTemplate)?\.spec\.template|k:\{.*?\}|v:"[^"]*"', "", self.field)
+        field = re.sub(r"^(\.owners\.)[^.]*?(Apply|Update) \S+?v\d\w*", r"\1\2", field)
+        describe = str if self.field in (".code", ".noop") else _shape
+        return f"{self.resource} {self.verb} {field}: {describe(self.kubernetes)} | {describe(self.steersman)}"
+
+    def __str__(self) -> str:
+        values = f"Kubernetes {json.dumps(self.kubernetes)[:300]}, Steersman {json.dumps(self.steersman)[:300]}"
+        return f"step {self.step}, {self.verb} {self.resource}, {self.field}: {values} {self.message}".strip()
+
+
+def _shape(value: Json) -> str:
+    return json.dumps(value) if value in (ABSENT, None, "", 0, [], {}) else type(value).__name__
+
+
+def unlisted(differences: list[Difference]) -> list[Difference]:
+    return [difference for difference in differences if not difference.accepted_as]
+
+
+def compare(steps: list[Step], kubernetes: Json, steersman: Json) -> list[Difference]:
+    """Compare the observations of the last of these steps."""
+    if kubernetes == steersman:
+        return []
+    messages = [" ".join(observation.get("message", "").split())[:600] for observation in (kubernetes, steersman)]
+    message = "Kubernetes: {} Steersman: {}".format(*messages) if any(messages) else ""
+    if kubernetes.get("code") != steersman.get("code"):
+        values = [(".code", kubernetes.get("code"), steersman.get("code"))]
+    else:
+        values = [value for value in differing_values(kubernetes, steersman) if value[0] != ".message"]
+    differences = []
+    for field, theirs, ours in values:
+        difference = Difference(len(steps) - 1, steps[-1].verb, _resource(steps), field, theirs, ours, message)
+        differences.append(replace(difference, accepted_as=accepted.find(difference, steps)))
+    in_content = [
+        difference
+        for difference in unlisted(differences)
+        if difference.field.startswith(".object") and not _SUPERFICIAL.match(difference.field)
+    ]
+    return in_content[:MAX_PER_STEP] or differences  # different content implies different owners and generations
+
+
+def _resource(steps: list[Step]) -> str:
+    """Return the resource and subresource of the last request."""
+    path = next((step.path for step in reversed(steps) if step.path), "")
+    segments = re.sub(r"^/(api/v1|apis/[^/]+/[^/]+)/(namespaces/\$NS/)?", "", path).split("/")
+    return "/".join(segments[::2])
+
+
+def has_diverged(difference: Difference, step: Step) -> bool:
+    """Return whether the clusters now hold different objects, so that further steps would show only the consequences."""
+    if difference.field == ".code":
+        both_refused = min(difference.kubernetes, difference.steersman) >= 400
+        return not (both_refused or step.is_dry_run or step.is_read)
+    if difference.field == ".more":  # only one cluster has a next page
+        return True
+    if difference.accepted_as:
+        return accepted.entries()[difference.accepted_as].ends_sequence
+    if step.verb == "settle":
+        return "[]" not in difference.field or difference.field.endswith((".state", ".replicas", ".volumeName"))
+    return not (step.is_dry_run or step.is_read or _SUPERFICIAL.match(difference.field))

@@ -1,0 +1,172 @@
+"""Reduces a response to an observation: the part that must be equal in both clusters.
+
+Everything that is left out here is listed in docs/internals/differential.md.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+
+from tests.differential.engine.client import Response
+from tests.differential.engine.documents import Json, walk
+from tests.differential.engine.steps import Step
+
+ALLOCATED_FIELDS = {
+    "uid",
+    "clusterIP",
+    "clusterIPs",
+    "nodePort",
+    "healthCheckNodePort",
+    "controller-uid",
+    "batch.kubernetes.io/controller-uid",
+}
+POLICY_IS_ACTIVE = "#0="  # the warning of a policy's first expression, which is a constant
+_TIME_FIELD = re.compile(r"(Timestamp|Time|^timeAdded)$")
+_LAST_YEAR_IN_MANIFESTS = "2025"  # a later time comes from a server's clock
+_CONTROLLER_ANNOTATION = re.compile(
+    r"(deployment|pv|volume|volume\.beta)\.kubernetes\.io/|steersman\.io/"
+    r"|autoscaling\.alpha\.kubernetes\.io/(conditions|current-metrics)"
+)
+_OUR_MANAGERS = re.compile(r"tester|manager-|kubectl|helm|before-first-apply")
+
+
+class Observer:
+    """Observes the responses of one sequence. The key `message` explains a difference, and is not compared."""
+
+    def __init__(self) -> None:
+        self._aliases: dict[str, str] = {}
+
+    def observe(self, step: Step, response: Response) -> Json:
+        if step.observe == "compilation":
+            refused = refused_expressions(response)
+            return {"compiles": {text: index not in refused for index, text in enumerate(step.expressions)}}
+        if not response.ok:
+            return _refusal(response)
+        if step.observe == "success":
+            return {"code": 200}
+        if step.observe == "evaluation":
+            return {"code": response.code, "values": _expression_values(step, response)}
+        head = {"code": response.code, "warned": bool(response.warnings), "message": " ".join(response.warnings)}
+        if step.verb == "watch":
+            return head | {"events": [line for event in response.body if (line := _event(event))]}
+        if response.body.get("kind") == "Table":
+            return head | _table(response.body)
+        if "items" in response.body:
+            return head | _page(response.body)
+        if response.body.get("kind") == "Status":
+            return head | {"body": "Status"}
+        has_status = response.code == 201 or step.path.endswith("/status")
+        return head | self.stored_object(response.body, has_status=has_status)
+
+    def stored_object(self, document: Json, *, has_status: bool) -> Json:
+        """Observe an object. Controllers write the status of built-in kinds at their own pace."""
+        document = self._normalize(document)
+        metadata = document.setdefault("metadata", {})
+        owners = _owners(metadata.pop("managedFields", None) or [])
+        annotations = metadata.pop("annotations", None) or {}
+        if annotations := {key: value for key, value in annotations.items() if not _CONTROLLER_ANNOTATION.match(key)}:
+            metadata["annotations"] = annotations
+        version = document.get("apiVersion", "")
+        is_custom = "." in version and "k8s.io/" not in version
+        if not (is_custom or has_status):
+            document.pop("status", None)
+        return {"object": document, "owners": owners}
+
+    def _normalize(self, value: Json, key: str = "") -> Json:
+        """Replace times and random names, and number the allocated values in the order of their first appearance."""
+        if isinstance(value, dict):
+            return {name: self._normalize(value[name], name) for name in sorted(value) if name != "resourceVersion"}
+        if isinstance(value, list):
+            return [self._normalize(item, key) for item in value]
+        if key.endswith("uid") and value:
+            return "<uid>"
+        if key in ALLOCATED_FIELDS and value and value != "None":
+            return self._aliases.setdefault(str(value), f"<allocated {len(self._aliases)}>")
+        if not isinstance(value, str):
+            return value
+        if _TIME_FIELD.search(key) and value[:4] > _LAST_YEAR_IN_MANIFESTS:
+            return "<time>"
+        return re.sub(r"kube-api-access-\w{5}", "kube-api-access", value)
+
+
+def refused_expressions(response: Response) -> set[int]:
+    """Return the indexes of the validations for which a policy was refused."""
+    return {int(index) for index in re.findall(r"validations\[(\d+)\]", json.dumps(response.body.get("details")))}
+
+
+def _expression_values(step: Step, response: Response) -> dict[str, str]:
+    """Read the value of each expression from the policy's warnings, which end with `#INDEX=VALUE`."""
+    values = {}
+    for warning in response.warnings:
+        if match := re.search(r'#(\d+)=(.*)"$', warning):
+            values[int(match[1])] = match[2].replace('\\"', '"')
+    return {expression: values.get(index, "error") for index, expression in enumerate(step.expressions)}
+
+
+def _refusal(response: Response) -> Json:
+    causes = (response.body.get("details") or {}).get("causes") or ()
+    return {
+        "code": response.code,
+        "reason": response.body.get("reason"),
+        "causes": " ".join(sorted({cause.get("field", "") for cause in causes})),
+        "message": response.body.get("message", ""),
+    }
+
+
+def _table(table: Json) -> Json:
+    columns = {}
+    for position, column in enumerate(table["columnDefinitions"]):
+        columns[column["name"]] = {"position": position} | {key: column[key] for key in ("type", "format", "priority")}
+    names = [column["name"] for column in table["columnDefinitions"]]
+    rows = [dict(zip(names, map(_cell, row["cells"]), strict=False)) for row in table["rows"] or ()]
+    return {"columns": columns, "rows": rows}
+
+
+def _cell(cell: Json) -> Json:
+    """Replace ages, times and allocated values."""
+    if not isinstance(cell, str):
+        return cell
+    cell = re.sub(r"^(\d+[smh])+$|^20\d\d-\d\d-\d\dT[\d:]+Z$", "<time>", cell)
+    cell = re.sub(r"^10\.96\.\d+\.\d+$", "<clusterIP>", cell)
+    cell = re.sub(r"(?<=controller-uid=)[0-9a-f-]+", "<uid>", cell)
+    return re.sub(r":3\d{4}/", ":<nodePort>/", cell)
+
+
+def _page(page: Json) -> Json:
+    return {
+        "items": " ".join(map(_identity, page["items"] or ())),
+        "more": bool(page["metadata"].get("continue")),
+        "remaining": page["metadata"].get("remainingItemCount"),
+    }
+
+
+def _identity(item: Json) -> str:
+    metadata = item.get("metadata", {})
+    labels = json.dumps(metadata.get("labels", {}), sort_keys=True)
+    return f"{metadata.get('name')}{labels}{' terminating' if 'deletionTimestamp' in metadata else ''}"
+
+
+def _event(event: Json) -> str:
+    if event["type"] == "ERROR":
+        return f"ERROR {event['object'].get('code')}"
+    if event["type"] == "BOOKMARK":  # only the bookmark that ends the initial events is promised
+        return "BOOKMARK" if event["object"]["metadata"].get("annotations") else ""
+    return f"{event['type']} {_identity(event['object'])}"
+
+
+def _owners(managed_fields: list[Json]) -> Json:
+    """Return the fields that each of the sequence's field managers owns."""
+    owners = {}
+    for entry in managed_fields:
+        if not _OUR_MANAGERS.match(entry.get("manager", "")):
+            continue
+        fields = {}
+        for path, children in walk(entry.get("fieldsV1", {})):
+            if not children:
+                field = re.sub(r'(?<=kube-api-access)-\w{5}|(?<=uid":")[^"]*', "", "/".join(path))
+                fields[field.removesuffix("/.").replace("f:", "")] = True
+        fields.pop("metadata/annotations", None)  # a controller may have created the map first
+        parts = (entry.get(key) for key in ("manager", "operation", "apiVersion", "subresource"))
+        owners[" ".join(filter(None, parts))] = fields
+    return owners

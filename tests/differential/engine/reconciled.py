@@ -1,0 +1,24 @@
+"""Decides whether the controllers have made the changes to an object that a later request would show."""
+
+from __future__ import annotations
+
+from tests.differential.engine.documents import Json
+
+PROTECTION_FINALIZERS = {
+    "PersistentVolume": "kubernetes.io/pv-protection",
+    "PersistentVolumeClaim": "kubernetes.io/pvc-protection",
+}
+GARBAGE_COLLECTOR_FINALIZERS = ("orphan", "foregroundDeletion")
+
+
+def is_reconciled(document: Json) -> bool:
+    kind = document.get("kind")
+    metadata = document.get("metadata") or {}
+    finalizers = metadata.get("finalizers") or []
+    if "deletionTimestamp" in metadata:
+        return {*GARBAGE_COLLECTOR_FINALIZERS, PROTECTION_FINALIZERS.get(kind)}.isdisjoint(finalizers)
+    if kind in PROTECTION_FINALIZERS:
+        return PROTECTION_FINALIZERS[kind] in finalizers
+    if kind == "Deployment":  # removing the controller's annotation raises the generation
+        return document.get("status", {}).get("observedGeneration") == metadata.get("generation")
+    return True

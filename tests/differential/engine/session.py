@@ -1,0 +1,135 @@
+"""Performs the steps of one sequence on one cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+
+from tests.differential.engine import kubelet, snapshots
+from tests.differential.engine.client import MERGE_PATCH, STRATEGIC_PATCH, Cluster, Response
+from tests.differential.engine.documents import Json, edited
+from tests.differential.engine.observations import POLICY_IS_ACTIVE, Observer
+from tests.differential.engine.polling import poll
+from tests.differential.engine.reconciled import is_reconciled
+from tests.differential.engine.steps import Step
+
+PATCH_TYPES = {
+    "apply": "application/apply-patch+yaml",
+    "merge": MERGE_PATCH,
+    "strategic": STRATEGIC_PATCH,
+    "json": "application/json-patch+json",
+}
+METHODS = {"create": "POST", "put": "PUT", "delete": "DELETE", "get": "GET", "list": "GET", "watch": "GET"}
+TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
+VARIABLE = re.compile(r"\$(ID|NS|RV\d+|UID:[a-z0-9-]+|CONTINUE)")
+CONFLICT_RETRIES = 8
+NO_OP_ATTEMPTS = 3
+TIMESTAMP_RESOLUTION_S = 1.05  # times in managedFields count whole seconds
+
+
+class Session:
+    """Holds the variables of a sequence, and the objects to delete after it."""
+
+    def __init__(self, cluster: Cluster, name: str, namespace: str) -> None:
+        self.cluster = cluster
+        self.name = name
+        self.namespace = namespace
+        self._variables = {"$ID": name, "$NS": namespace}
+        self._observer = Observer()
+        self._created: list[str] = []
+        self._writes = 0
+        self._last_write: Step | None = None
+
+    def perform(self, step: Step) -> tuple[Response, Json]:
+        """Return the response, and the observation that is compared with the other cluster's."""
+        response, observation = Response(200), {}
+        match step.verb:
+            case "wait":
+                if self.cluster.has_caches:
+                    time.sleep(step.body)
+            case "served":
+                poll(lambda: self.cluster.get(self._expand(step.path)).ok)
+            case "again":
+                observation = {"noop": self._repeat_last_write()}
+            case "pods":
+                kubelet.change_pods(self.cluster, self.namespace, **step.body)
+            case "settle":
+                observation = snapshots.take(self.cluster, self._expand(step.body["paths"]))
+            case _:
+                if step.observe == "evaluation":
+                    poll(lambda: POLICY_IS_ACTIVE in str(self._send(step).warnings))
+                response = self._send(step)
+                self._remember(step, response)
+                observation = self._observer.observe(step, response)
+                self._await_controllers(step, response)
+        return response, self._abstract(observation)
+
+    def delete_objects(self) -> None:
+        for path in reversed(dict.fromkeys(self._created)):
+            self.cluster.force_delete(path)
+
+    def _expand(self, value: Json) -> Json:
+        return json.loads(VARIABLE.sub(lambda match: self._variables.get(match[0], "1"), json.dumps(value)))
+
+    def _abstract(self, observation: Json) -> Json:
+        return json.loads(json.dumps(observation).replace(self.namespace, "$NS").replace(self.name, "$ID"))
+
+    def _send(self, step: Step) -> Response:
+        path, body, query = self._expand([step.path, step.body, step.query])
+        if step.verb in PATCH_TYPES:
+            return self.cluster.request("PATCH", path, body, query, content_type=PATCH_TYPES[step.verb])
+        if step.verb == "table":
+            return self.cluster.request("GET", path, query=query, accept=TABLE)
+        if step.verb != "edit":
+            return self.cluster.request(METHODS[step.verb], path, body, query)
+        for _ in range(CONFLICT_RETRIES):  # a controller may write in between
+            response = self.cluster.get(path)
+            if response.ok:
+                response = self.cluster.request("PUT", path, edited(response.body, *body), query)
+            if response.code != 409:
+                break
+        return response
+
+    def _repeat_last_write(self) -> str:
+        """Return "writes" if repeating the last write changes the resourceVersion every time."""
+        if self._last_write is None:
+            return "no-op"
+        for _ in range(NO_OP_ATTEMPTS):
+            time.sleep(TIMESTAMP_RESOLUTION_S)
+            before = self._send(Step("get", self._last_write.path))
+            after = self._send(self._last_write)
+            if not before.ok or not after.ok:
+                return "refused"
+            if before.body["metadata"].get("resourceVersion") == after.body["metadata"].get("resourceVersion"):
+                return "no-op"
+        return "writes"
+
+    def _remember(self, step: Step, response: Response) -> None:
+        if not response.ok or step.verb == "watch":
+            return
+        metadata = response.body.get("metadata") or {}
+        if step.verb == "list":
+            self._variables["$CONTINUE"] = metadata.get("continue", "")
+        if step.is_read or step.is_dry_run or step.verb == "delete" or "name" not in metadata:
+            return
+        self._writes += 1
+        self._variables[f"$RV{self._writes}"] = metadata.get("resourceVersion", "")
+        self._variables[f"$UID:{metadata['name'].replace(self.name, 'id')}"] = metadata.get("uid", "")
+        self._last_write = step if step.verb in ("apply", "merge", "strategic", "edit") else None
+        if response.code == 201:
+            self._created.append(self._object_path(step, response))
+
+    def _object_path(self, step: Step, response: Response) -> str:
+        path = self._expand(step.path)
+        if step.verb == "create":
+            return f"{path}/{response.body['metadata']['name']}"
+        return path.removesuffix("/status").removesuffix("/scale")
+
+    def _await_controllers(self, step: Step, response: Response) -> None:
+        """Wait for the controllers' reaction to a write, so that the next step does not race with it."""
+        if step.observe != "response" or step.is_read or step.is_dry_run or not response.ok:
+            return
+        if response.body.get("kind") == "Scale" or not is_reconciled(response.body):
+            path = self._object_path(step, response)
+            poll(lambda: is_reconciled(self.cluster.get(path).body))

@@ -1,0 +1,60 @@
+"""The operations of a sequence."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterable
+from dataclasses import dataclass, field
+from typing import Literal
+
+from tests.differential.engine.client import Response
+from tests.differential.engine.documents import Json
+
+
+@dataclass
+class Step:
+    """One operation, which is the same for both clusters.
+
+    Variables stand for the values that differ between clusters and runs:
+
+        $ID, $NS      the sequence's unique name, and its namespace
+        $RV1, $RV2    the resourceVersion after the first and the second write
+        $UID:NAME     the UID of an object, where `id` stands for $ID
+        $CONTINUE     the continue token of the last list
+
+    The verbs are `create`, `put`, `delete`, `get`, `list`, `watch`, `table`, the patch types `apply`, `merge`,
+    `strategic` and `json`, and these:
+
+        edit          read the object, apply the edits in the body, and put it
+        again         repeat the last write, to see whether it is a no-op
+        wait          give Kubernetes' caches the seconds in the body
+        served        wait until the path can be read
+        pods          change pods as a kubelet or a user would: see `kubelet.change_pods`
+        settle        wait for the controllers, and compare the collections in the body
+
+    Attributes:
+        observe: what is compared of a successful response. With "success", a later step compares the outcome.
+        expressions: the CEL expressions whose "compilation" or "evaluation" is compared.
+    """
+
+    verb: str
+    path: str = ""
+    body: Json = None
+    query: dict[str, str] = field(default_factory=dict)
+    observe: Literal["response", "success", "compilation", "evaluation"] = "response"
+    expressions: list[str] = field(default_factory=list)
+
+    @property
+    def is_dry_run(self) -> bool:
+        return "dryRun" in self.query
+
+    @property
+    def is_read(self) -> bool:
+        return self.verb in ("get", "list", "watch", "table")
+
+
+Sequence = Generator[Step, Response, None]  # receives Kubernetes' response to each step
+
+
+def replay(steps: Iterable[Step]) -> Sequence:
+    for step in steps:  # noqa: UP028 - `yield from` cannot send responses to a list
+        yield step

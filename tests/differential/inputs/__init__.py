@@ -1,0 +1,1 @@
+"""The manifests that sequences start from, and random edits of them."""

@@ -1,0 +1,86 @@
+"""The result of a sequence, and the report about a run."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import msgspec
+
+from tests.differential.engine import accepted
+from tests.differential.engine.differences import Difference, unlisted
+from tests.differential.engine.steps import Step
+
+
+@dataclass
+class Result:
+    """What one sequence showed.
+
+    Attributes:
+        steps: kept only if the sequence differed.
+        unrepeated: unlisted differences that another run did not show again.
+        error: why the sequence could not be completed.
+    """
+
+    area: str
+    seed: int
+    steps: list[Step] = field(default_factory=list)
+    differences: list[Difference] = field(default_factory=list)
+    unrepeated: list[Difference] = field(default_factory=list)
+    error: str = ""
+
+    @property
+    def failed(self) -> bool:
+        return bool(self.error or unlisted(self.differences))
+
+
+def encode(result: Result) -> bytes:
+    return msgspec.json.encode(result) + b"\n"
+
+
+def read(file: Path) -> list[Result]:
+    return [msgspec.json.decode(line, type=Result) for line in file.read_bytes().splitlines()]
+
+
+def report(results: list[Result]) -> str:
+    return "\n".join([*_failures(results), *_accepted_counts(results), *_shares(results)])
+
+
+def _failures(results: list[Result]) -> Iterator[str]:
+    """Show one example of each kind of unlisted difference. A sequence's first one often causes the others."""
+    examples = defaultdict(list)
+    for result in results:
+        name = f"{result.area} {result.seed}"
+        if result.error:
+            yield f"{name} could not be completed: {result.error}"
+        first_by_step = {difference.step: difference for difference in reversed(unlisted(result.differences))}
+        for difference in first_by_step.values():
+            examples[difference.signature].append(f"{name}, {difference}")
+    for lines in sorted(examples.values(), key=len, reverse=True):
+        yield f"{len(lines):4} × {lines[0]}"
+
+
+def _accepted_counts(results: list[Result]) -> Iterator[str]:
+    counts: dict[str, Counter[str]] = defaultdict(Counter)
+    for result in results:
+        for name in {difference.accepted_as for difference in result.differences} & accepted.entries().keys():
+            counts[accepted.entries()[name].category][name] += 1
+    for category, names in sorted(counts.items()):
+        yield f"\nAccepted, {category}: {', '.join(f'{name} {count}' for name, count in names.most_common())}"
+
+
+def _shares(results: list[Result]) -> Iterator[str]:
+    by_area = defaultdict(list)
+    for result in results:
+        by_area[result.area].append(result)
+    yield f"\n{'area':12}{'sequences':>10}{'differ':>16}{'unlisted':>16}{'unrepeated':>16}{'errors':>16}"
+    for area, group in [*sorted(by_area.items()), ("all", results)]:
+        counts = (
+            sum(bool(result.differences) for result in group),
+            sum(bool(unlisted(result.differences)) for result in group),
+            sum(bool(result.unrepeated) for result in group),
+            sum(bool(result.error) for result in group),
+        )
+        yield f"{area:12}{len(group):10}" + "".join(f"{count:8}{count / len(group):8.1%}" for count in counts)

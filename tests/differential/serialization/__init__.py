@@ -1,0 +1,1 @@
+"""Which empty fields each server sends, for every kind."""

@@ -1,0 +1,164 @@
+"""Starts Kubernetes' control plane and a member, on the loopback interface of a network namespace with no way out."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from control.ca import files
+from steersman.clock import SystemClock
+from tests.check.runs import ENDS_WITH_PARENT
+from tests.differential.engine.client import Cluster
+from tests.integration.processes import MemberProcess
+from tests.integration.served import InProcessCluster, Rest
+from tests.support.kubeconfig import write_kubeconfig
+
+ETCD = "http://127.0.0.1:2379"
+KUBERNETES_PORT = 16443
+SERVICE_CIDR = "10.96.0.0/16"
+START_TIMEOUT_S = 300
+MEMBER = "control-1"
+FEATURE_GATES = (
+    # Off in 1.34, but part of the API that Steersman serves.
+    "ContainerRestartRules=true",
+    "DeploymentReplicaSetTerminatingReplicas=true",
+    "EnvFiles=true",
+    "HPAConfigurableTolerance=true",
+    "HostnameOverride=true",
+    "ImageVolume=true",
+    "MaxUnavailableStatefulSet=true",
+    "MutableCSINodeAllocatableCount=true",
+    "RelaxedServiceNameValidation=true",
+    "StrictIPCIDRValidation=true",
+    # Needs a newer etcd than conda-forge has.
+    "SizeBasedListCostEstimate=false",
+)
+
+
+def enter_closed_network() -> None:
+    """Run this program again in new network and PID namespaces. The kernel then kills its servers when it ends."""
+    if [name for _, name in socket.if_nameindex()] == ["lo"] and os.getppid() == 1:
+        return
+    unshare = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
+    init = ("bash", "-c", 'ip link set lo up && "$@"; exit $?', "bash")
+    command = (*ENDS_WITH_PARENT, *unshare, *init, sys.executable, *sys.orig_argv[1:])
+    os.execvp(command[0], command)
+
+
+def create_certificates(directory: Path) -> None:
+    """Create the CA, the serving certificate and the administrator that both clusters use."""
+    clock = SystemClock()
+    files.create_ca(directory / "ca", clock)
+    files.create_member(directory / MEMBER, directory / "ca", MEMBER, ["127.0.0.1"], clock)
+    files.create_user(directory, directory / "ca", "admin", ["system:masters"], clock)
+
+
+@contextmanager
+def member(directory: Path) -> Iterator[Path]:
+    """Run a member that treats silent nodes as Kubernetes does here, and yield its kubeconfig."""
+    process = MemberProcess(MEMBER, directory)
+    process.start(
+        f"--initial-cluster={MEMBER}={process.raft}",
+        f"--advertise-grpc={process.grpc}",
+        "--node-lease=24h",
+        "--default-unreachable-toleration=300",
+    )
+    try:
+        kubeconfig = write_kubeconfig(directory / "steersman.kubeconfig", f"https://{process.rest}", directory)
+        _await_ready(kubeconfig, process.log)
+        yield kubeconfig
+    finally:
+        process.end()
+
+
+@contextmanager
+def kubernetes(directory: Path, *, controllers: bool = True, service_cidrs: str = SERVICE_CIDR) -> Iterator[Path]:
+    """Run the programs from the PATH with the certificates in a directory, and yield the kubeconfig."""
+    server = f"https://127.0.0.1:{KUBERNETES_PORT}"
+    kubeconfig = write_kubeconfig(directory / "kubernetes.kubeconfig", server, directory)
+    token_key = directory / "tokens.key"  # Kubernetes cannot sign tokens with the member's Ed25519 key
+    token_key.write_bytes(
+        generate_private_key(SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
+    )
+    gates = f"--feature-gates={','.join(FEATURE_GATES)}"
+    with ExitStack() as stack:
+
+        def start(program: str, *flags: str) -> None:
+            log = stack.enter_context((directory / f"{program}.log").open("w"))
+            environment = os.environ | {"GOGC": "300"}  # trades memory for CPU time
+            process = stack.enter_context(subprocess.Popen([program, *flags], stdout=log, stderr=log, env=environment))
+            stack.callback(process.kill)
+
+        start("etcd", f"--data-dir={directory}/etcd", "--unsafe-no-fsync")
+        start(
+            "kube-apiserver",
+            gates,
+            f"--etcd-servers={ETCD}",
+            f"--secure-port={KUBERNETES_PORT}",
+            "--advertise-address=192.0.2.9",
+            "--allow-privileged",
+            "--authorization-mode=Node,RBAC",
+            "--enable-priority-and-fairness=false",
+            f"--tls-cert-file={directory}/{MEMBER}/member.crt",
+            f"--tls-private-key-file={directory}/{MEMBER}/member.key",
+            f"--client-ca-file={directory}/ca/ca.crt",
+            f"--service-account-key-file={token_key}",
+            f"--service-account-signing-key-file={token_key}",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-cluster-ip-range={service_cidrs}",
+        )
+        _await_ready(kubeconfig, directory / "kube-apiserver.log")
+        if controllers:
+            client_flags = (
+                gates,
+                f"--kubeconfig={kubeconfig}",
+                "--leader-elect=false",
+                "--kube-api-qps=500",
+                "--kube-api-burst=1000",
+                "--secure-port=0",
+            )
+            start("kube-scheduler", *client_flags)
+            start(
+                "kube-controller-manager",
+                *client_flags,
+                f"--service-account-private-key-file={token_key}",
+                f"--root-ca-file={directory}/ca/ca.crt",
+                "--node-monitor-grace-period=24h",
+                "--node-startup-grace-period=24h",
+                "--pvclaimbinder-sync-period=2s",
+            )
+            default_account = "/api/v1/namespaces/default/serviceaccounts/default"
+            _await_ready(kubeconfig, directory / "kube-controller-manager.log", default_account)
+        yield kubeconfig
+
+
+@asynccontextmanager
+async def apiserver_beside(cluster: InProcessCluster, service_cidrs: str = SERVICE_CIDR) -> AsyncIterator[Rest]:
+    """Run kube-apiserver without controllers and with a member's certificates, and yield the administrator's client."""
+    with ExitStack() as stack:
+        servers = kubernetes(cluster.folder, controllers=False, service_cidrs=service_cidrs)
+        await asyncio.to_thread(stack.enter_context, servers)
+        rest = Rest(KUBERNETES_PORT, cluster.tls())
+        cluster.clients.append(rest)
+        await rest.made("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
+        yield rest
+
+
+def _await_ready(kubeconfig: Path, log: Path, path: str = "/readyz") -> None:
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while time.monotonic() < deadline:
+        with suppress(OSError), closing(Cluster(kubeconfig)) as cluster:
+            if cluster.get(path).ok:
+                return
+        time.sleep(0.3)
+    raise TimeoutError(f"the server is not ready after {START_TIMEOUT_S} s. {log.name}:\n{log.read_text()[-2000:]}")
