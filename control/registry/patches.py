@@ -33,16 +33,7 @@ def merge_patch(document: Any, patch: Any) -> Any:
 def _without_null_fields_in_lists(patch: Any) -> Any:
     if isinstance(patch, dict):
         return {key: _without_null_fields_in_lists(value) for key, value in patch.items()}
-    return without_null_fields(patch)
-
-
-def without_null_fields(value: Any) -> Any:
-    """Return a copy of a value in which no object has a null field. Null items of lists stay."""
-    if isinstance(value, dict):
-        return {key: without_null_fields(child) for key, child in value.items() if child is not None}
-    if isinstance(value, list):
-        return [without_null_fields(item) for item in value]
-    return value
+    return _mergepatch.without_null_fields(patch)
 
 
 def json_patch(document: Any, operations: Any) -> Any:

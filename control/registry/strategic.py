@@ -27,8 +27,8 @@ from typing import Any, Final
 
 from control.registry import mergelists
 from control.registry.mergelists import Identity, IndexedItem, full_key_of, hashable, merge_key_of
-from control.registry.patches import without_null_fields
 from control.registry.schemas import Field, Schema
+from steersman._mergepatch import without_null_fields
 from steersman.document import Document
 from steersman.errors import ApiError, bad_request
 

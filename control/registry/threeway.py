@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Any
 
 from control.registry import mergelists
-from control.registry.patches import without_null_fields
 from control.registry.schemas import Field, Schema
 from control.registry.strategic import MERGE, REPLACE, RETAIN_KEYS, field_of
+from steersman._mergepatch import without_null_fields
 from steersman.document import Document
 
 

@@ -29,3 +29,12 @@ def create_merge_patch(before: dict[str, Any], after: dict[str, Any]) -> dict[st
         elif value != old:
             patch[key] = value
     return patch
+
+
+def without_null_fields(value: Any) -> Any:
+    """Return a copy of a value in which no object has a null field. Null items of lists stay."""
+    if isinstance(value, dict):
+        return {key: without_null_fields(child) for key, child in value.items() if child is not None}
+    if isinstance(value, list):
+        return [without_null_fields(item) for item in value]
+    return value

@@ -33,10 +33,7 @@ class ManagedFields:
 
     Attributes:
         manager: the name of the write's field manager.
-        body: the body of a create request, and otherwise empty.
     """
-
-    body = b""
 
     def __init__(self, context: ApiContext, options: pb.WriteOptions, caller: Caller) -> None:
         self._context = context
@@ -62,11 +59,14 @@ class ManagedFields:
             errors.forbidden("force", "may not be specified for non-apply patch")
         errors.refuse(options_kind, "", "meta.k8s.io")
 
-    def created(self, resource: Resource, document: Document, now: str) -> list[managedfields.Entry]:
-        """Return the entries of an object that is created as `document`, before admission, at `now` (metav1.Time)."""
+    def created(self, resource: Resource, document: Document, body: bytes, now: str) -> list[managedfields.Entry]:
+        """Return the entries of an object that is created as `document`, before admission, at `now` (metav1.Time).
+
+        `body` is the JSON that `document` was decoded from, or empty.
+        """
         writer = managedfields.FieldManager(self.manager, managedfields.UPDATE, resource.api_version, "", now)
-        if resource.kind in _NULL_LISTS and not resource.is_custom and self.body:
-            document = _with_lists_as_sent(document, _NULL_LISTS[resource.kind], self.body)
+        if resource.kind in _NULL_LISTS and not resource.is_custom and body:
+            document = _with_lists_as_sent(document, _NULL_LISTS[resource.kind], body)
         return managedfields.entries_after_create(resource.ownership, document, writer)
 
     async def updated(

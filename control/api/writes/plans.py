@@ -75,11 +75,18 @@ class Change(Write):
     # --- creating and updating ---
 
     async def created(
-        self, resource: Resource, document: Document, warnings: list[str], entries: list[Entry] | None = None
+        self,
+        resource: Resource,
+        document: Document,
+        warnings: list[str],
+        entries: list[Entry] | None = None,
+        *,
+        body: bytes = b"",
     ) -> Plan:
         """Plan the creation of a decoded object whose namespace is set.
 
-        `entries` are the object's managedFields. By default, they are computed as for a plain create request.
+        `entries` are the object's managedFields. By default, they are computed as for a plain create request, which
+        may need the request's `body`.
         """
         context = self._context
         is_pod = resource.qualified == "pods"
@@ -87,7 +94,7 @@ class Change(Write):
         has_final_name = bool(document["metadata"].get("name")) and not is_pod
         facts = context.now(self._caller.request_id, named=has_final_name)
         if entries is None:
-            entries = self._managed_fields.created(resource, document, facts.timestamp)
+            entries = self._managed_fields.created(resource, document, body, facts.timestamp)
         namespace = document["metadata"].get("namespace", "") if resource.namespaced else ""
         namespace_object, checks = self._namespace(resource, namespace)
         view = context.admission_view(namespace_object, await self._service_account(document) if is_pod else None)
@@ -416,7 +423,7 @@ class Create(Change):
     ) -> None:
         """`data` is the request's body. If `resource` is None, the body's apiVersion and kind select it."""
         super().__init__(context, allocator, options, caller)
-        self._data = self._managed_fields.body = data
+        self._data = data
         self._requested_namespace = namespace
         self._resource = resource
         self._decoded: tuple[Resource, Document, list[str]] | None = None
@@ -467,7 +474,7 @@ class Create(Change):
             if existing is not None:
                 return self._plan(resource, (), CREATED, warnings, await self._in_requested_version(resource, existing))
         try:
-            return await self.created(resource, document, warnings)
+            return await self.created(resource, document, warnings, body=self._data)
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
@@ -475,7 +482,7 @@ class Create(Change):
                 return await self._replace_builtin(resource, document["metadata"]["name"], error)
         # The generated name exists, so try another suffix. Two collisions in a row are about one in 10^14.
         resource, document, warnings = self._decode()
-        return await self.created(resource, document, warnings)
+        return await self.created(resource, document, warnings, body=self._data)
 
     async def _replace_builtin(self, resource: Resource, name: str, exists_error: ApiError) -> Plan:
         """Replace an existing built-in definition that users may replace. For any other object, raise `exists_error`."""

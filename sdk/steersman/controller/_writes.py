@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from steersman._mergepatch import without_null_fields
 from steersman._reconciliation.intents import Apply, Create, Delete, Patch
 from steersman.controller._drift import contains, fields_of, overlaps
 from steersman.controller._watches import Stored
@@ -101,7 +102,8 @@ def apply(desired: Document, current: Stored | None, manager: str) -> Create | P
         applied = own[0] | {"operation": "Apply", "fieldsV1": _without_defaulted_structs(fields_of(own))}
         return patch(current, {"metadata": {"managedFields": [applied, *others]}})
     if _is_built_in(desired["apiVersion"]):
-        desired = _without_nulls(desired)
+        # None means "unset" here, but a forced apply of null would reset another manager's value.
+        desired = without_null_fields(desired)
     return Apply(desired, current.namespace, current.uid, current.metadata.resource_version)
 
 
@@ -126,15 +128,6 @@ def conflicts(changes: Any, original: Any, current: Any) -> bool:
 def _is_built_in(api_version: str) -> bool:
     group = api_version.rpartition("/")[0]
     return "." not in group or group.endswith(".k8s.io")
-
-
-def _without_nulls(value: Any) -> Any:
-    """Remove the fields that are None. They mean "unset", but a forced apply would take them from other managers."""
-    if isinstance(value, dict):
-        return {name: _without_nulls(child) for name, child in value.items() if child is not None}
-    if isinstance(value, list):
-        return [_without_nulls(item) for item in value]
-    return value
 
 
 def _without_defaulted_structs(fields: Document) -> Document:
