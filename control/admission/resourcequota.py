@@ -193,7 +193,14 @@ def counted(quota: Mapping[str, Any], resources: Iterable[Resource], objects: Ob
                 for name, amount in usage(resource, document).items():
                     if name in total:
                         total[name] += amount
-    return {"hard": dict(hard), "used": {name: format_quantity(total[name], hard[name]) for name in hard}}
+    return {"hard": dict(hard), "used": {name: _text(name, total[name]) for name in hard}}
+
+
+def _text(name: str, amount: Decimal) -> str:
+    """Format a usage. Bytes get the shorter of the binary and the decimal form, which is the form that users wrote."""
+    is_bytes = name.endswith(("memory", "storage")) or "hugepages-" in name
+    decimal = format_quantity(amount)
+    return min(format_quantity(amount, "Ki"), decimal, key=len) if is_bytes else decimal
 
 
 def _may_count(resource: Resource, hard: Mapping[str, Any]) -> bool:
@@ -242,7 +249,7 @@ def charged(
     exceeded = [name for name in names if delta[name] > 0 and current[name] + delta[name] > quantity.parse(hard[name])]
     if exceeded and after is not None and not force:
         amounts = {
-            "requested": {name: format_quantity(delta[name], hard[name]) for name in exceeded},
+            "requested": {name: _text(name, delta[name]) for name in exceeded},
             "used": {name: used.get(name, "0") for name in exceeded},
             "limited": {name: hard[name] for name in exceeded},
         }
@@ -250,7 +257,7 @@ def charged(
         return _quota_error(resource, after, f"exceeded quota: {quota['metadata']['name']}, {text}")
     new_used = {
         **used,
-        **{name: format_quantity(max(current[name] + delta[name], Decimal(0)), hard[name]) for name in names},
+        **{name: _text(name, max(current[name] + delta[name], Decimal(0))) for name in names},
     }
     return {**quota, "status": {**status, "used": new_used}}
 

@@ -137,6 +137,12 @@ def can_evict_unready(budget: Document, pod: Document) -> bool:
 def consume_disruption(budget: Document, pod: str, now: str) -> None:
     """Consume one of a budget's allowed disruptions, in place. Raises ApiError if none is left."""
     name, status = budget["metadata"]["name"], budget.setdefault("status", {})
+    for condition in status.get("conditions") or ():
+        if condition.get("reason") == "SyncFailed":
+            raise _too_many(
+                f"The disruption budget {name} does not allow evicting pods currently because it failed sync: "
+                f"{condition.get('message')}"
+            )
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
         raise _too_many(f"The disruption budget {name} is still being processed by the server.", retry_after=10)
     allowed = status.get("disruptionsAllowed", 0)

@@ -10,7 +10,8 @@
 An owner that is in no cache is read from the API before it counts as absent, because a cache may be stale and a wrong
 deletion cannot be undone. A UID is remembered as absent only if its deletion was observed, which is safe because UIDs
 are never reused. A failed read proves nothing about the UID: the reference may have the wrong namespace, kind or name.
-An owner whose kind is not served cannot be checked, so it counts as present.
+An owner whose kind is not served cannot be checked, so it counts as present. A deletion is conditional on the observed
+resourceVersion, because the object may have been given another owner meanwhile.
 
 Most caches keep only objects that have owners, finalizers or a deletion timestamp (see `informers`). For other objects,
 they report only the deletion.
@@ -135,7 +136,7 @@ def _check_owners(view: View, plan: Plan) -> None:
     owner_state = "no longer exists" if absent and not waiting else "is being deleted and waits for its dependents"
     owner = _owner_title((waiting or absent)[0])
     plan.add(
-        Delete.of(obj, propagation=propagation),
+        Delete.of(obj, revision=obj.metadata.revision, propagation=propagation),
         f"delete {obj.name}: its owner {owner} {owner_state}",
     )
 
@@ -153,7 +154,7 @@ def _foreground(view: View, plan: Plan) -> None:
             )
         else:
             plan.add(
-                Delete.of(dependent.obj, propagation="Foreground"),
+                Delete.of(dependent.obj, revision=dependent.obj.metadata.revision, propagation="Foreground"),
                 f"delete {dependent.obj.name}: its owner {view.obj.name} is being deleted in the foreground",
             )
     if not blocking:

@@ -95,7 +95,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if due.following is not None:
         plan.again((due.following - now).total_seconds() + SLACK_S)
     if due.time is not None and all(job.name != job_name(cron_job, due.time) for job in view.jobs):
-        _start(cron_job, due.time, [job for job in running if not job.deleting], now, plan)
+        _start(cron_job, due.time, running, now, plan)
     return plan.result()
 
 
@@ -169,8 +169,9 @@ def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], no
         text = "Not starting job because prior execution is running and concurrency policy is Forbid"
         plan.add(RecordEvent(event_ref, NORMAL, "JobAlreadyActive", text), text)
         return
-    if running and cron_job.spec.concurrency_policy == "Replace":
-        for job in running:
+    to_replace = [job for job in running if not job.deleting]
+    if to_replace and cron_job.spec.concurrency_policy == "Replace":
+        for job in to_replace:
             plan.add(_delete(cron_job, job), f"delete Job {job.name}: the next one replaces it")
         return
     plan.add(

@@ -123,6 +123,8 @@ def _by_node(view: View, pods: Iterable[Pod], digest: str) -> tuple[list[_Node],
     nodes = {node.name: _Node(node.name, constraints.of(node), []) for node in view.nodes}
     stranded = []
     for pod in sorted(pods, key=lambda pod: (not pod.spec.node_name, pod.metadata.creation_timestamp, pod.name)):
+        if pod.finished and pod.deleting:
+            continue  # only a finalizer keeps it
         node = nodes.get(node_of(pod))
         if node is None:
             if not pod.spec.node_name:

@@ -104,16 +104,22 @@ def daemon_pod(ds: DaemonSet, template: Document, digest: str, node: str) -> Doc
     affinity = spec.get("affinity") or {}
     name_term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [name_term]}}
-    declared = spec.get("tolerations") or []
     document["spec"] = {
         **spec,
         "affinity": {**affinity, "nodeAffinity": {**(affinity.get("nodeAffinity") or {}), **required}},
-        "tolerations": [
-            *declared,
-            *(toleration for toleration in tolerations(bool(spec.get("hostNetwork"))) if toleration not in declared),
-        ],
+        "tolerations": _pod_tolerations(spec),
     }
     return document
+
+
+def _pod_tolerations(spec: Document) -> list[Document]:
+    """Add the tolerations of all DaemonSet pods to a template's. They replace equal ones that have a time limit."""
+    added = tolerations(bool(spec.get("hostNetwork")))
+    declared = []
+    for toleration in spec.get("tolerations") or ():
+        unlimited = {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
+        declared.append(unlimited if unlimited in added else toleration)
+    return [*declared, *(toleration for toleration in added if toleration not in declared)]
 
 
 def node_of(pod: Pod) -> str:

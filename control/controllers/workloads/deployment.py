@@ -118,7 +118,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     else:
         _rolling_update(current, view)
     _write_sizes(current)
-    if not deployment.spec.paused:
+    if deployment.spec.paused or _is_rolled_out(deployment):
         _delete_old_revisions(current)
     write_status(deployment, new, old, draft, now, plan)
     return plan.result()
@@ -305,7 +305,7 @@ def _sync_new_replica_set(current: _Round) -> None:
     if revision <= highest_old:
         if revision:
             history = existing_annotations.get(rollout.REVISION_HISTORY, "")
-            annotations[rollout.REVISION_HISTORY] = f"{history},{revision}" if history else str(revision)
+            annotations[rollout.REVISION_HISTORY] = rollout.with_revision(history, revision)
         revision = highest_old + 1
         annotations[rollout.REVISION] = str(revision)
     patch: dict[str, Any] = {}
@@ -357,25 +357,21 @@ def _write_sizes(current: _Round) -> None:
         current.plan.add(Patch.of(rs, patch, done=scaled_event), reason)
 
 
-def _delete_old_revisions(current: _Round) -> None:
-    """After a completed rollout, delete the oldest empty ReplicaSets that exceed revisionHistoryLimit."""
-    deployment = current.deployment
+def _is_rolled_out(deployment: Deployment) -> bool:
     status = deployment.status
-    if not complete(deployment, status) or status.observed_generation < deployment.metadata.generation:
-        return
-    idle = [
-        rs
-        for rs in current.old
-        if not rs.deleting
-        and rs.status.replicas == 0
-        and rs.spec.replicas == 0
-        and current.sizes[rs.name] == 0
-        and rs.status.observed_generation >= rs.metadata.generation
-    ]
-    undeleted = [rs for rs in current.old if not rs.deleting]
-    surplus = len(undeleted) - deployment.spec.revision_history_limit
-    idle.sort(key=lambda rs: rollout.revision(rs.metadata.annotations))
-    for rs in idle[: max(surplus, 0)]:
+    return complete(deployment, status) and status.observed_generation >= deployment.metadata.generation
+
+
+def _delete_old_revisions(current: _Round) -> None:
+    """Delete the oldest ReplicaSets that exceed revisionHistoryLimit, unless they have or are getting pods."""
+    deployment = current.deployment
+    old = [rs for rs in current.old if not rs.deleting]
+    old.sort(key=lambda rs: rollout.revision(rs.metadata.annotations))
+    for rs in old[: max(len(old) - deployment.spec.revision_history_limit, 0)]:
+        if rs.status.replicas or rs.spec.replicas or current.sizes[rs.name]:
+            continue
+        if rs.status.observed_generation < rs.metadata.generation:
+            continue
         current.plan.add(
             Delete.of(rs, propagation="Background"),
             f"delete ReplicaSet {rs.name}: revisionHistoryLimit is {deployment.spec.revision_history_limit}",

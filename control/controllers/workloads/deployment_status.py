@@ -2,7 +2,8 @@
 
 The reasons and messages are Kubernetes', because `kubectl rollout status` and users' alerts read them.
 Progressing describes the rollout of the newest template. It is True during progress and after completion, False after
-progressDeadlineSeconds without progress, and Unknown while paused. Its `lastUpdateTime` is the time of the last progress.
+progressDeadlineSeconds without progress, and Unknown while paused, unless the deadline was exceeded before. Its
+`lastUpdateTime` is the time of the last progress.
 """
 
 from __future__ import annotations
@@ -130,7 +131,7 @@ def _progressing(
 
     stuck = previous is not None and previous.reason == TIMED_OUT
     has_progress = bool(draft.created) or complete(deployment, counts) or _made_progress(deployment.status, counts)
-    if stuck and not deployment.spec.paused and not has_progress:
+    if stuck and (deployment.spec.paused or not has_progress):
         return current
     if deployment.spec.paused:
         return current if paused else verdict("Unknown", PAUSED, "Deployment is paused")

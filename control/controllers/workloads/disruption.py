@@ -6,7 +6,8 @@ two minutes. Because evictions also write the status, each update is conditional
 
 Percentages and `maxUnavailable` refer to the desired replicas of the pods' controllers, and not to the existing pods.
 Any kind with a scale subresource provides that number, including custom kinds. Pods without a controller do not add to
-it, and cause a warning event.
+it, and cause a warning event. If a running pod has a controller without a scale, the number is unknown, and no
+disruption is allowed.
 
 Source: KEP-85, Kubernetes' disruption controller.
 """
@@ -18,6 +19,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from control.controllers.framework.conditions import find
 from control.controllers.framework.controller import (
     Controller,
     ControllerContext,
@@ -25,6 +27,7 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
+from control.controllers.framework.ownerreferences import is_kind
 from control.controllers.workloads.rollout import scaled
 from control.views.kinds import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
@@ -37,6 +40,7 @@ from steersman.types.meta import OwnerReference
 from steersman.types.policy import PodDisruptionBudget
 
 NAME = "disruption-controller"
+CONDITION = "DisruptionAllowed"
 DELETION_S = 120.0  # how long an eviction may take to become a deletion; Kubernetes' DeletionTimeout
 SCALED = (ReplicaSet, StatefulSet, ReplicationController)  # pod owners whose replica counts are cached
 
@@ -61,12 +65,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     """Update the status with how many pods may be evicted."""
     plan = Plan()
     budget = view.budget
-    if budget.deleting:
+    pods = list(view.pods)
+    if problem := _scale_problem(view):
+        _allow_nothing(budget, problem, now, plan)
         return plan.result()
-    pods = [pod for pod in view.pods if not pod.finished]
     expected, desired, unmanaged = required_counts(view, pods)
     disrupted = _pending_evictions(budget, pods, now, plan)
-    healthy = sum(1 for pod in pods if pod.ready and not pod.deleting and pod.name not in disrupted)
+    healthy = sum(1 for pod in pods if pod.ready and pod.active and pod.name not in disrupted)
     allowed = max(0, healthy - desired) if expected > 0 else 0
     if unmanaged:
         selected = f"Pods selected by this PodDisruptionBudget (selector: {budget.name})"
@@ -80,14 +85,14 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         "observedGeneration": budget.metadata.generation,
     }
     reported = {name: getattr(budget.status, _STATUS_ATTRIBUTES[name]) for name in status}
-    condition = _condition(budget, allowed, now)
-    if reported == status and condition is None and disrupted == budget.status.disrupted_pods:
+    verdict = ("True", "SufficientPods") if allowed > 0 else ("False", "InsufficientPods")
+    conditions = _conditions(budget, *verdict, "", now)
+    if reported == status and conditions is None and disrupted == budget.status.disrupted_pods:
         return plan.result()
     removed = dict.fromkeys(budget.status.disrupted_pods.keys() - disrupted.keys())
     patch: dict[str, Any] = {**status, "disruptedPods": {**removed, **disrupted}}
-    if condition is not None:
-        others = [entry.to_dict() for entry in budget.status.conditions if entry.type != condition["type"]]
-        patch["conditions"] = [*others, condition]
+    if conditions is not None:
+        patch["conditions"] = conditions
     plan.add(
         Patch.of(budget, {"status": patch}, subresource="status", if_unchanged=True),
         f"{healthy} of {expected} pods are healthy and {desired} are required: {allowed} disruptions are allowed",
@@ -104,11 +109,37 @@ _STATUS_ATTRIBUTES = {
 }
 
 
+def _needs_scale(budget: PodDisruptionBudget) -> bool:
+    return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
+
+
+def _scale_problem(view: View) -> str:
+    """Return why the expected number of pods is unknown, or "" if it is known or not needed."""
+    if not _needs_scale(view.budget):
+        return ""
+    for pod in sorted(view.pods, key=lambda pod: pod.name):
+        owner = pod.metadata.controller
+        if owner is not None and not pod.finished and view.owners.get(pod.uid) not in view.scales:
+            return (
+                f'found no controllers for pod "{pod.name}": {owner.kind} {owner.name} does not exist or has no scale '
+                "subresource. Exclude the pod from the selector, or set minAvailable to an integer"
+            )
+    return ""
+
+
+def _allow_nothing(budget: PodDisruptionBudget, problem: str, now: dt.datetime, plan: Plan) -> None:
+    conditions = _conditions(budget, "False", "SyncFailed", problem, now)
+    if conditions is not None:
+        status = {"disruptionsAllowed": 0, "conditions": conditions}
+        plan.add(Patch.of(budget, {"status": status}, subresource="status", if_unchanged=True), problem)
+        plan.add(RecordEvent(reference(budget), WARNING, "CalculateExpectedPodCountFailed", problem))
+
+
 def required_counts(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
     """Return the expected pod count, the required healthy count, and the names of pods without a controller."""
     spec = view.budget.spec
-    if spec.max_unavailable is None and not isinstance(spec.min_available, str):
-        return len(pods), max(0, spec.min_available or 0), []
+    if not _needs_scale(view.budget):
+        return (len(pods), max(0, spec.min_available), []) if isinstance(spec.min_available, int) else (0, 0, [])
     unmanaged = [pod.name for pod in pods if pod.metadata.controller is None]
     owners = {view.owners[pod.uid] for pod in pods if pod.uid in view.owners}
     expected = sum(view.scales.get(uid, 0) for uid in owners)
@@ -136,22 +167,24 @@ def _pending_evictions(budget: PodDisruptionBudget, pods: list[Pod], now: dt.dat
     return pending
 
 
-def _condition(budget: PodDisruptionBudget, allowed: int, now: dt.datetime) -> dict[str, Any] | None:
-    """Return the new DisruptionAllowed condition, or None if it is unchanged."""
-    status, reason = ("True", "SufficientPods") if allowed > 0 else ("False", "InsufficientPods")
-    old = next((entry for entry in budget.status.conditions if entry.type == "DisruptionAllowed"), None)
-    generation = budget.metadata.generation
-    if old is not None and (old.status, old.reason, old.observed_generation) == (status, reason, generation):
+def _conditions(
+    budget: PodDisruptionBudget, status: str, reason: str, message: str, now: dt.datetime
+) -> list[dict[str, Any]] | None:
+    """Return the conditions with a new DisruptionAllowed condition, or None if that condition is unchanged."""
+    old = find(budget.status.conditions, CONDITION)
+    generation = budget.status.observed_generation if reason == "SyncFailed" else budget.metadata.generation
+    new = (status, reason, message, generation)
+    if old is not None and (old.status, old.reason, old.message, old.observed_generation) == new:
         return None
-    since = old.last_transition_time if old is not None and old.status == status else rfc3339(now)
-    return {
-        "type": "DisruptionAllowed",
+    condition = {
+        "type": CONDITION,
         "status": status,
         "reason": reason,
-        "message": "",
-        "lastTransitionTime": since,
+        "message": message,
+        "lastTransitionTime": old.last_transition_time if old is not None and old.status == status else rfc3339(now),
         "observedGeneration": generation,
     }
+    return [*(entry.to_dict() for entry in budget.status.conditions if entry is not old), condition]
 
 
 class DisruptionController(Controller[NamespacedName, View]):
@@ -204,7 +237,7 @@ class DisruptionController(Controller[NamespacedName, View]):
             owner, scale = pod.metadata.controller, self._cached_scale(pod)
             if scale is not None:
                 owners[pod.uid], scales[scale[0]] = scale[0], scale[1]
-            elif owner is not None and owner.kind not in self._scaled:
+            elif owner is not None and not _is_cached(owner):
                 owners[pod.uid], uncached[owner.uid] = owner.uid, owner
         for uid, owner in uncached.items():
             replicas = await self._scale(owner, budget.namespace)
@@ -227,7 +260,7 @@ class DisruptionController(Controller[NamespacedName, View]):
     def _cached_scale(self, pod: Pod) -> tuple[str, int] | None:
         """Return the UID and desired replicas of a pod's workload, if that workload is cached."""
         owner = pod.metadata.controller
-        if owner is None or owner.kind not in self._scaled:
+        if owner is None or not _is_cached(owner):
             return None
         workload = self._scaled[owner.kind].get(pod.namespace, owner.name)
         if workload is None or workload.uid != owner.uid:
@@ -240,6 +273,10 @@ class DisruptionController(Controller[NamespacedName, View]):
         return workload.uid, workload.spec.replicas
 
 
+def _is_cached(owner: OwnerReference) -> bool:
+    return any(is_kind(owner, kind) for kind in SCALED)
+
+
 def _budget_fields(pod: Pod) -> tuple[Any, ...]:
     """The parts of a pod that matter to a budget."""
-    return pod.metadata.labels, pod.ready, pod.deleting, pod.finished
+    return pod.metadata.labels, pod.metadata.controller, pod.ready, pod.deleting, pod.finished

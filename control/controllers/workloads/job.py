@@ -331,7 +331,7 @@ def _update_status(state: _Round, ending: Ending | None) -> None:
         succeeded=state.succeeded if indexed(job) else job.status.succeeded + counted[0],
         failed=job.status.failed + counted[1],
         terminating=len(state.terminating),
-        start_time=_start_time(state),
+        start_time=_start_time(state, ending),
         completion_time=job.status.completion_time,
         completed_indexes=job_indexes.text(state.succeeded_indexes),
         failed_indexes=job_indexes.text(state.failed_indexes) if job.spec.backoff_limit_per_index is not None else None,
@@ -390,9 +390,11 @@ def _resumed(job: Job) -> bool:
     return job.status.holds("Suspended") and not job.spec.suspend
 
 
-def _start_time(state: _Round) -> str | None:
-    """When the Job was started, or resumed."""
+def _start_time(state: _Round, ending: Ending | None) -> str | None:
+    """When the Job was started, or resumed. Suspending it clears the time."""
     job = state.job
+    if job.spec.suspend and ending is None and not job.status.holds("Suspended"):
+        return None
     if job.spec.suspend or (job.status.start_time is not None and not _resumed(job)):
         return job.status.start_time
     return rfc3339(state.now)

@@ -48,7 +48,9 @@ def pod_document(owner: KubeObject, template: Document, *, name: str = "") -> Do
     """
     meta = template.get("metadata") or {}
     metadata = {key: meta[key] for key in ("labels", "annotations", "finalizers") if meta.get(key)}
-    metadata |= {"name": name} if name else {"generateName": f"{owner.name[: GENERATED_BASE_MAX - 1]}-"}
+    metadata["generateName"] = f"{owner.name[: GENERATED_BASE_MAX - 1]}-"
+    if name:
+        metadata["name"] = name
     metadata |= {"namespace": owner.namespace, "ownerReferences": [controller_reference(owner)]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec") or {}}
 

@@ -24,7 +24,8 @@ from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.names import LABEL_MAX
 
-HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision
+HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision. A DaemonSet's revisions have it too.
+STATEFUL_HASH_LABEL: Final = "controller.kubernetes.io/hash"  # labels a StatefulSet's revisions, and is never read
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +33,7 @@ class History:
     """The ControllerRevisions of one owner, and which of them is current.
 
     Attributes:
-        name, hash: identify the revision of the current template.
+        name, hash: identify the revision of the current template. StatefulSets use the name, DaemonSets the hash.
         collisions: the number of name collisions so far.
         revisions: the stored revisions.
     """
@@ -108,6 +109,7 @@ def record(
 
 def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: int, template: Document) -> Document:
     labels = (template.get("metadata") or {}).get("labels") or {}
+    hash_label = STATEFUL_HASH_LABEL if isinstance(owner, StatefulSet) else HASH_LABEL
     annotations = {key: value for key, value in owner.metadata.annotations.items() if key != LAST_APPLIED}
     return {
         "apiVersion": ControllerRevision.API_VERSION,
@@ -115,7 +117,7 @@ def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: in
         "metadata": {
             "name": name,
             "namespace": owner.namespace,
-            "labels": {**labels, HASH_LABEL: digest},
+            "labels": {**labels, hash_label: digest},
             "annotations": annotations,
             "ownerReferences": [controller_reference(owner)],
         },
@@ -131,17 +133,19 @@ def _sorted(template: Document) -> Document:
 
 
 def clean_up(owner: StatefulSet | DaemonSet, history: History, in_use: Container[str], plan: Plan) -> None:
-    """Delete the oldest revisions above revisionHistoryLimit, except those whose name or hash is `in_use`."""
-    old = [
+    """Delete the oldest revisions above revisionHistoryLimit, except those whose name or hash is `in_use`.
+
+    Old revisions that are in use count towards a DaemonSet's limit, but not towards a StatefulSet's.
+    """
+    limit = owner.spec.revision_history_limit
+    if limit < 0:
+        return
+    old = [revision for revision in history.revisions if revision.name != history.name and not revision.deleting]
+    unused = [
         revision
-        for revision in sorted(history.revisions, key=lambda revision: revision.revision)
-        if revision.name != history.name
-        and revision.name not in in_use
-        and revision.metadata.labels.get(HASH_LABEL) not in in_use
-        and not revision.deleting
+        for revision in sorted(old, key=lambda revision: revision.revision)
+        if revision.name not in in_use and revision.metadata.labels.get(HASH_LABEL) not in in_use
     ]
-    for revision in old[: max(len(old) - owner.spec.revision_history_limit, 0)]:
-        plan.add(
-            Delete.of(revision),
-            f"delete revision {revision.revision}: revisionHistoryLimit is {owner.spec.revision_history_limit}",
-        )
+    counted = unused if isinstance(owner, StatefulSet) else old
+    for revision in unused[: max(len(counted) - limit, 0)]:
+        plan.add(Delete.of(revision), f"delete revision {revision.revision}: revisionHistoryLimit is {limit}")

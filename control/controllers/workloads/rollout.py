@@ -36,6 +36,7 @@ NOT_COPIED = frozenset(
 HASH_LENGTH = 10  # 10^10 values make collisions very rare, and collisionCount resolves them
 HASH_ALPHABET = "456789bcdf"  # the ten digits in Kubernetes' safe encoding, which cannot spell words
 NAME_MAX = 253
+HISTORY_MAX = 2000  # characters of the annotation REVISION_HISTORY
 
 
 def template_document(raw: msgspec.Raw) -> dict[str, Any]:
@@ -91,6 +92,12 @@ def revision(annotations: Mapping[str, str]) -> int:
         return 0
 
 
+def with_revision(history: str, number: int) -> str:
+    """Append a revision to a REVISION_HISTORY annotation, and drop the oldest entries that no longer fit."""
+    history = f"{history},{number}".removeprefix(",")
+    return history if len(history) <= HISTORY_MAX else history[-HISTORY_MAX - 1 :].partition(",")[2]
+
+
 def annotated(rs: ReplicaSet, key: str) -> int | None:
     """Return a ReplicaSet's integer annotation, or None if it is missing or invalid."""
     try:
@@ -121,7 +128,7 @@ def limits(deployment: Deployment) -> tuple[int, int]:
 
 def maximum(deployment: Deployment) -> int:
     """Return the maximum number of pods during a rollout."""
-    return deployment.spec.replicas + limits(deployment)[0] if deployment.spec.replicas else 0
+    return deployment.spec.replicas + limits(deployment)[0]
 
 
 def available(rs: ReplicaSet, replicas: int | None = None) -> int:
@@ -144,7 +151,7 @@ def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> dict[str,
     The change is spread in proportion to the sizes. The rounding remainder goes to the largest ReplicaSet.
     """
     total = sum(rs.spec.replicas for rs in sets)
-    change = maximum(deployment) - total
+    change = (maximum(deployment) if deployment.spec.replicas else 0) - total
     if change > 0:  # larger first, then newer first
         newest_first = sorted(sets, key=_age, reverse=True)
         ordered = sorted(newest_first, key=lambda rs: -rs.spec.replicas)

@@ -33,6 +33,7 @@ from control.controllers.workloads import revisions
 from control.controllers.workloads.pods import BURST, creatable, is_available, template_of
 from control.controllers.workloads.rollout import scaled
 from control.controllers.workloads.statefulset_pods import (
+    POD_INDEX,
     POD_NAME,
     claim_names,
     create_claims,
@@ -83,7 +84,6 @@ class _Round:
     claims: Mapping[str, PersistentVolumeClaim]
     plan: Plan
     burst: int  # pods that may be created in this round
-    handing_over: set[int]  # ordinals whose pods become the owners of their claims in this round
     created: int = 0
 
     @property
@@ -107,21 +107,22 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     members = claim(sts, selector_of(sts), (pod for pod in view.pods if ordinal_of(sts, pod.name) is not None), plan)
     pods = {ordinal: pod for pod in members if (ordinal := ordinal_of(sts, pod.name)) is not None}
     ready_for = sts.spec.min_ready_seconds
-    available = {n for n, pod in pods.items() if not pod.deleting and is_available(pod, ready_for, now, plan)}
+    serving = {ordinal for ordinal, pod in pods.items() if is_available(pod, ready_for, now, plan)}
+    available = {ordinal for ordinal in serving if not pods[ordinal].deleting}
     desired = ordinals(sts)
     missing = 0 if sts.deleting else len(desired) - sum(ordinal in desired for ordinal in pods)
     pending = sum(pod.status.phase == "Pending" for pod in pods.values())
     # One ordinal's refused claim must not use up the single retry, and keep the other pods from being recreated.
     failure = None if view.failure and view.failure.kind == PersistentVolumeClaim.KIND else view.failure
     burst = creatable(sts, missing, pending, failure, plan)
-    handing_over = sync_claims(sts, pods, view.claims, plan) if not sts.deleting else set()
-    state = _Round(sts, history, pods, available, view.claims, plan, burst, handing_over)
+    state = _Round(sts, history, pods, available, view.claims, plan, burst)
     if not sts.deleting:
         filled = _ensure_pods(state) or not state.ordered
-        _update(state, stable=filled and (_scale_down(state) or not state.ordered))
+        handing_over = sync_claims(sts, pods, view.claims, plan, may_scale_down=filled)
+        _update(state, stable=filled and (_scale_down(state, handing_over) or not state.ordered))
         in_use = {pod.metadata.labels.get(revisions.HASH_LABEL, "") for pod in pods.values()}
         revisions.clean_up(sts, history, in_use | {sts.status.current_revision}, plan)
-    _write_status(state)
+    _write_status(state, len(serving))
     return plan.result()
 
 
@@ -137,7 +138,7 @@ def _ensure_pods(state: _Round) -> bool:
         else:
             if pod.status.phase == "Pending":
                 create_claims(state.sts, ordinal, state.claims, state.plan)
-            _ensure_name_label(pod, state.plan)
+            _ensure_name_label(pod, ordinal, state.plan)
             if ordinal in state.available:
                 continue
         stable = False
@@ -185,24 +186,25 @@ def _replace_finished(state: _Round, pod: Pod) -> None:
         state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: it has {pod.status.phase.lower()}")
 
 
-def _ensure_name_label(pod: Pod, plan: Plan) -> None:
-    """Label an adopted pod with its name: Services for single pods select by it."""
+def _ensure_name_label(pod: Pod, ordinal: int, plan: Plan) -> None:
+    """Label an adopted pod with its name and index: Services for single pods select by them."""
     if pod.metadata.labels.get(POD_NAME) != pod.name:
-        plan.add(Patch.of(pod, {"metadata": {"labels": {POD_NAME: pod.name}}}))
+        plan.add(Patch.of(pod, {"metadata": {"labels": {POD_NAME: pod.name, POD_INDEX: str(ordinal)}}}))
 
 
-def _scale_down(state: _Round) -> bool:
+def _scale_down(state: _Round, handing_over: set[int]) -> bool:
     """Delete surplus pods, highest ordinal first. Return whether none is left.
 
     With OrderedReady, an unavailable pod is kept while a lower ordinal is also unavailable. Several replicas are
-    failing then, and removing one could lose their shared data.
+    failing then, and removing one could lose their shared data. The pods in `handing_over` are only now becoming the
+    owners of their claims.
     """
     desired = ordinals(state.sts)
     surplus = sorted((ordinal for ordinal in state.pods if ordinal not in desired), reverse=True)
     for ordinal in surplus[:1] if state.ordered else surplus[:BURST]:
         pod = state.pods[ordinal]
         # claims that are deleted with a pod get their owner reference before the pod is deleted
-        if pod.deleting or ordinal in state.handing_over:
+        if pod.deleting or ordinal in handing_over:
             continue
         if state.ordered and ordinal not in state.available and not state.available.issuperset(surplus[1:]):
             state.plan.reasons.append(f"keep pod {pod.name} until it is available, or all its predecessors are")
@@ -217,7 +219,7 @@ def _update(state: _Round, stable: bool) -> None:
     if rolling is None:
         return
     max_unavailable = (
-        1 if rolling.max_unavailable is None else max(scaled(rolling.max_unavailable, sts.spec.replicas, up=True), 1)
+        1 if rolling.max_unavailable is None else max(scaled(rolling.max_unavailable, sts.spec.replicas, up=False), 1)
     )
     desired = ordinals(sts)
     existing = [(ordinal, state.pods[ordinal]) for ordinal in sorted(state.pods) if ordinal in desired]
@@ -249,7 +251,8 @@ def _may_recover(pod: Pod, state: _Round, ready_revisions: set[str | None]) -> b
     return runs and pod.metadata.labels.get(revisions.HASH_LABEL) == current and current in ready_revisions
 
 
-def _write_status(state: _Round) -> None:
+def _write_status(state: _Round, available: int) -> None:
+    """Write the status. As in Kubernetes, the number of `available` pods includes terminating pods."""
     sts, pods = state.sts, state.pods.values()
     known = {revision.name for revision in state.history.revisions}
     current = sts.status.current_revision if sts.status.current_revision in known else state.history.name
@@ -258,7 +261,7 @@ def _write_status(state: _Round) -> None:
         observed_generation=sts.metadata.generation,
         replicas=len(pods),
         ready_replicas=sum(1 for pod in pods if pod.ready),
-        available_replicas=len(state.available),
+        available_replicas=available,
         current_replicas=pod_revisions.count(current),
         updated_replicas=pod_revisions.count(state.history.name),
         current_revision=current,

@@ -121,15 +121,21 @@ def _claim_document(sts: StatefulSet, template: Document, name: str) -> Document
     meta = template["metadata"]
     labels = {**(meta.get("labels") or {}), **sts.spec.selector.match_labels}
     metadata: Document = {"name": name, "namespace": sts.namespace, "labels": labels}
-    if meta.get("annotations"):
-        metadata["annotations"] = meta["annotations"]
-    if sts.spec.persistent_volume_claim_retention_policy.when_deleted == DELETE:
-        metadata["ownerReferences"] = [controller_reference(sts)]
+    metadata |= {key: meta[key] for key in ("annotations", "finalizers", "ownerReferences") if meta.get(key)}
+    owners = metadata.get("ownerReferences", ())
+    has_controller = any(owner.get("controller") for owner in owners)
+    if sts.spec.persistent_volume_claim_retention_policy.when_deleted == DELETE and not has_controller:
+        metadata["ownerReferences"] = [*owners, controller_reference(sts)]
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}
 
 
-def sync_claims(sts: StatefulSet, pods: Mapping[int, Pod], existing: Claims, plan: Plan) -> set[int]:
+def sync_claims(
+    sts: StatefulSet, pods: Mapping[int, Pod], existing: Claims, plan: Plan, *, may_scale_down: bool
+) -> set[int]:
     """Update the claims' owners to match the retention policy, and their sizes to match the templates.
+
+    A surplus pod gets its claims only when the StatefulSet `may_scale_down`. Until then, it may still be the only
+    working replica, and its eviction must not delete its data.
 
     Returns the ordinals whose pods become owners of claims in this round.
     """
@@ -142,6 +148,8 @@ def sync_claims(sts: StatefulSet, pods: Mapping[int, Pod], existing: Claims, pla
         if claim.deleting or _is_owned_by_old_pod(sts, ordinal, claim, pod):
             continue
         owner = _desired_owner(sts, ordinal, pod)
+        if pod is not None and owner is pod and not may_scale_down:
+            continue
         owners = _owners_patch(sts, ordinal, claim, owner)
         if owners and owner is pod:
             handed_over.add(ordinal)

@@ -162,3 +162,11 @@ def test_a_new_quota_counts_what_is_there() -> None:
     )
     assert status["used"] == {"pods": "2", "requests.cpu": "1500m", "services": "1"}
     assert status["hard"] == {"pods": "5", "requests.cpu": "2", "services": "1"}
+
+
+@pytest.mark.parametrize(("hard", "size"), [("2Gi", "1500M"), ("4Gi", "2G"), ("2G", "1Gi"), ("2G", "1000Mi")])
+def test_usage_is_written_like_the_request_and_not_like_the_limit(hard: str, size: str) -> None:
+    claim = {"metadata": {"name": "c"}, "spec": {"resources": {"requests": {"storage": size}}}}
+    assert used(resourcequota.charged(quota({}, requests_storage=hard), CLAIMS, None, claim)) == {
+        "requests.storage": size
+    }

@@ -85,3 +85,9 @@ def test_orphans_lose_their_reference_before_the_owner_goes(now: Any) -> None:
     (last,) = reconcile(View(KEY, owner), now).intents
     assert (last.name, last.patch) == ("rs", {"metadata": {"finalizers": []}})
     assert not any(isinstance(intent, Delete) for intent in (patch, last))
+
+
+def test_object_is_not_deleted_if_it_has_got_another_owner_meanwhile(now: Any) -> None:
+    (delete,) = reconcile(View(KEY, obj("a"), {"a": Owner.ABSENT}), now).intents
+    assert isinstance(delete, Delete)
+    assert delete.revision == 9

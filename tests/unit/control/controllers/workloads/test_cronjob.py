@@ -213,3 +213,8 @@ def test_a_time_before_the_schedule_changed_was_not_missed(changed: str, due: bo
     metadata = msgspec.structs.replace(cron_job.metadata, annotations={"steersman.io/schedule-changed": changed})
     view = View(msgspec.structs.replace(cron_job, metadata=metadata), ())
     assert created(reconcile(view, NOON + dt.timedelta(minutes=20))) == [f"tick-{MINUTES}"] * due
+
+
+def test_forbid_waits_for_a_terminating_job() -> None:
+    terminating = job(-1, deletionTimestamp="2026-01-01T11:59:00Z")
+    assert created(reconcile(View(cron(concurrencyPolicy="Forbid"), (terminating,)), NOON)) == []

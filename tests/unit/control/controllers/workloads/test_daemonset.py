@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 
 from control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
 from control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
 from control.controllers.workloads.revisions import HASH_LABEL, revision_name
-from control.views.kinds import Pod
+from control.views.kinds import ControllerRevision, Pod
 from steersman._reconciliation.intents import Create, Delete, UpdateStatus
 from steersman.types import Node
 
@@ -174,3 +175,27 @@ def test_pods_that_wait_for_a_node_that_is_gone_go(daemon_set: Any, daemon: Any,
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     waiting = daemon(ds, "", name="waits", phase="Pending", ready=False, affinity={"nodeAffinity": required})
     assert deleted(reconcile(View(ds, (), (waiting, daemon(ds, "gone"))), now)) == ["waits"]
+
+
+def test_revisions_in_use_count_towards_the_history_limit(daemon_set: Any, daemon: Any, now: Any) -> None:
+    revisions: list[ControllerRevision] = []
+    for number in (1, 2, 3):
+        ds = daemon_set(image=f"log:{number}", revisionHistoryLimit=1, updateStrategy={"type": "OnDelete"})
+        create = reconcile(View(ds, (), revisions=tuple(revisions)), now).intents[0]
+        assert isinstance(create, Create)
+        revisions.append(ControllerRevision.decode(msgspec.json.encode(create.document)))
+    result = reconcile(View(ds, NODES[:1], (daemon(ds, "n1", of=daemon_set()),), tuple(revisions)), now)
+    assert [intent.name for intent in result.intents if isinstance(intent, Delete)] == [revisions[1].name]
+
+
+def test_finished_pod_that_a_finalizer_keeps_is_replaced(daemon_set: Any, daemon: Any, now: Any) -> None:
+    ds = daemon_set()
+    kept = daemon(ds, "n1", phase="Failed", meta={"deletionTimestamp": "2026-01-01T11:30:00Z"})
+    assert placed(reconcile(View(ds, NODES[:1], (kept,)), now)) == ["n1"]
+
+
+def test_daemon_pod_tolerates_an_unready_node_without_the_templates_time_limit(daemon_set: Any, now: Any) -> None:
+    unlimited = {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}
+    result = reconcile(View(daemon_set(pod={"tolerations": [unlimited | {"tolerationSeconds": 5}]}), NODES[:1]), now)
+    (pod,) = (intent.document for intent in result.intents if isinstance(intent, Create) and intent.kind_name == "Pod")
+    assert [entry for entry in pod["spec"]["tolerations"] if entry["key"] == unlimited["key"]] == [unlimited]

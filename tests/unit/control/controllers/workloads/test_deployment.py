@@ -221,3 +221,32 @@ async def test_a_rollback_does_not_overwrite_a_newer_template(owned: Any, is_fix
         (patch,) = of(plan.result(), Patch)
         (result,) = await client.batch([client.patch_request(Deployment, "web", patch.patch, "default", format="json")])
         assert (result.error and result.error.reason) == ("Conflict" if is_fixed else None)
+
+
+def test_pausing_keeps_an_exceeded_deadline(deployment: Any, owned: Any, now: Any) -> None:
+    exceeded = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded", "message": "late"}
+    found = deployment(4, paused=True, status={"conditions": [exceeded]})
+    result = reconcile(View(found, (owned("new", 4, 1, "web:1", 1),)), now)
+    assert condition(result, "Progressing")[:2] == ("False", "ProgressDeadlineExceeded")
+
+
+@pytest.mark.parametrize(("idle_revision", "expected"), [(1, ["idle"]), (3, [])])
+def test_paused_deployment_deletes_only_idle_revisions_beyond_the_limit(
+    deployment: Any, owned: Any, now: Any, idle_revision: int, expected: list[str]
+) -> None:
+    found = deployment(4, image="web:9", paused=True, revisionHistoryLimit=1)
+    sets = (owned("idle", 0, 0, "web:1", idle_revision), owned("serving", 4, 4, "web:2", 2))
+    assert [delete.name for delete in of(reconcile(View(found, sets), now), Delete)] == expected
+
+
+def test_revision_history_annotation_drops_its_oldest_entries() -> None:
+    history = rollout.with_revision(",".join(map(str, range(1000, 1400))), 1400)
+    assert history == ",".join(map(str, range(1001, 1401)))
+
+
+def test_max_replicas_annotation_includes_the_surge_at_zero_replicas(deployment: Any, owned: Any, now: Any) -> None:
+    found = deployment(0, strategy={"rollingUpdate": {"maxSurge": 2}})
+    patch = next(
+        p for p in of(reconcile(View(found, (owned("new", 4, 4, "web:1", 1),)), now), Patch) if "spec" in p.patch
+    )
+    assert patch.patch["metadata"]["annotations"][rollout.MAXIMUM] == "2"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as dt
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -35,7 +36,7 @@ def written(view: View, now: dt.datetime) -> dict[str, Any]:
         ({"maxUnavailable": 1}, 4, 3, 0),
         ({"maxUnavailable": "30%"}, 4, 2, 1),  # rounded up: 2 may be missing
         ({"maxUnavailable": "100%"}, 4, 0, 3),
-        ({}, 3, 0, 3),
+        ({}, 0, 0, 0),
     ],
 )
 def test_what_may_go_follows_from_what_is_wanted_and_what_is_healthy(
@@ -94,3 +95,35 @@ async def test_any_kind_that_can_be_scaled_says_how_many_pods_there_should_be(po
     assert view is not None
     status = written(view, now)
     assert (status["expectedPods"], status["desiredHealthy"], status["disruptionsAllowed"]) == (2, 1, 1)
+
+
+def test_pod_of_a_controller_without_a_scale_blocks_disruptions(pod: Any, now: dt.datetime) -> None:
+    web, job = (SimpleNamespace(KIND=kind, name="web", uid=kind) for kind in ("ReplicaSet", "Job"))
+    pods = (pod("a", owner=web), pod("b", owner=job))
+    status = written(View(budget(maxUnavailable=1), pods, {"ReplicaSet": 1}, {pods[0].uid: "ReplicaSet"}), now)
+    assert (status["disruptionsAllowed"], status["conditions"][0]["reason"]) == (0, "SyncFailed")
+
+
+def test_finished_pod_of_a_controller_without_a_scale_does_not_block_disruptions(pod: Any, now: dt.datetime) -> None:
+    web, job = (SimpleNamespace(KIND=kind, name="web", uid=kind) for kind in ("ReplicaSet", "Job"))
+    pods = (pod("a", owner=web), pod("b", owner=job, phase="Succeeded", ready=False))
+    status = written(View(budget(maxUnavailable=1), pods, {"ReplicaSet": 1}, {pods[0].uid: "ReplicaSet"}), now)
+    assert status["disruptionsAllowed"] == 1
+
+
+def test_finished_pods_are_expected_by_an_integer_min_available(pod: Any, now: dt.datetime) -> None:
+    pods = (pod("a"), pod("b", phase="Failed", ready=False))
+    assert written(View(budget(minAvailable=1), pods), now)["expectedPods"] == 2
+
+
+async def test_custom_kind_named_like_a_built_in_one_is_asked_for_its_scale(pod: Any, now: dt.datetime) -> None:
+    owner = {"apiVersion": "example.com/v1", "kind": "StatefulSet", "name": "s", "uid": "uid-s", "controller": True}
+    pods, held = [pod("a", meta={"ownerReferences": [owner]})], {"PodDisruptionBudget": budget(maxUnavailable=1)}
+
+    def cache(view: Any) -> Any:
+        return SimpleNamespace(get=lambda *_: held.get(view.KIND), list=lambda *_: pods)
+
+    client = SimpleNamespace(get=AsyncMock(return_value={"metadata": {"uid": "uid-s"}, "spec": {"replicas": 1}}))
+    view = await DisruptionController(SimpleNamespace(client=client, cache=cache)).observe(("default", "web"), None)
+    assert view is not None
+    assert written(view, now)["disruptionsAllowed"] == 1

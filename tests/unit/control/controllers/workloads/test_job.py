@@ -406,3 +406,7 @@ def test_a_failed_job_stops_pods_that_kept_failing_and_deletes_the_others(now: A
     assert not of(reconcile(View(failed_job, (stopped,)), now), Delete)
     again = of(reconcile(View(failed_job, (stopped,)), now), Patch)
     assert not [one for one in again if "spec" in one.patch]
+
+
+def test_suspending_a_job_clears_its_start_time(now: Any) -> None:
+    assert status_of(reconcile(View(job(suspend=True)), now))["startTime"] is None

@@ -205,7 +205,9 @@ def test_only_pods_with_a_name_of_the_set_are_adopted(stateful_set: Any, pod: An
     result = reconcile(View(sts, (pod("db-0", labels={"app": "db"}), pod("other", labels={"app": "db"}))), now)
     adopted = {one.name for one in result.intents if isinstance(one, Patch) and "ownerReferences" in str(one.patch)}
     assert adopted == {"db-0"}
-    labelled = {"metadata": {"labels": {"statefulset.kubernetes.io/pod-name": "db-0"}}}
+    labelled = {
+        "metadata": {"labels": {"statefulset.kubernetes.io/pod-name": "db-0", "apps.kubernetes.io/pod-index": "0"}}
+    }
     assert labelled in [one.patch for one in result.intents if isinstance(one, Patch)]
 
 
@@ -373,3 +375,58 @@ def test_a_refused_claim_does_not_hold_up_parallel_pods_that_have_theirs(statefu
     refusal = Failure("Forbidden", "exceeded quota", "PersistentVolumeClaim", "create")
     view = View(sts, claims={"data-db-1": claim_of(sts, "data-db-1")}, failure=refusal)
     assert names(reconcile(view, now)) == ["db-1"]
+
+
+def test_pod_has_a_generate_name(stateful_set: Any, now: Any) -> None:
+    (document,) = created(reconcile(View(stateful_set()), now))
+    assert (document["metadata"]["name"], document["metadata"]["generateName"]) == ("db-0", "db-")
+
+
+def test_revision_has_kubernetes_hash_label(stateful_set: Any) -> None:
+    revision = revision_of(stateful_set())
+    assert revision.metadata.labels == {"app": "db", "controller.kubernetes.io/hash": revision.name.removeprefix("db-")}
+
+
+def test_revision_with_the_label_of_an_earlier_release_stays_current(stateful_set: Any, member: Any, now: Any) -> None:
+    sts = stateful_set(1)
+    revision = revision_of(sts)
+    labels = {"app": "db", HASH_LABEL: revision.name.removeprefix("db-")}
+    stored = msgspec.structs.replace(revision, metadata=msgspec.structs.replace(revision.metadata, labels=labels))
+    (update,) = reconcile(View(sts, (member(sts, 0),), (stored,), same_name=stored), now).intents
+    assert isinstance(update, UpdateStatus)
+    assert update.status["updatedReplicas"] == 1
+
+
+def test_negative_history_limit_keeps_all_revisions(stateful_set: Any, now: Any) -> None:
+    sts = stateful_set(0, revisionHistoryLimit=-1)
+    result = reconcile(View(sts, (), (revision_of(stateful_set(image="db:0")), revision_of(sts, 2))), now)
+    assert not any(isinstance(intent, Delete) for intent in result.intents)
+
+
+def test_ready_terminating_pod_counts_as_available(stateful_set: Any, member: Any, now: Any) -> None:
+    sts = stateful_set(1)
+    terminating = member(sts, 0, meta={"deletionTimestamp": "2026-01-01T12:00:30Z"})
+    assert status_of(reconcile(View(sts, (terminating,)), now))["availableReplicas"] == 1
+
+
+def test_max_unavailable_percentage_is_rounded_down(stateful_set: Any, member: Any, now: Any) -> None:
+    sts = stateful_set(3, image="db:2", updateStrategy={"rollingUpdate": {"maxUnavailable": "50%"}})
+    pods = tuple(member(sts, ordinal, of=stateful_set()) for ordinal in range(3))
+    assert deleted(reconcile(View(sts, pods), now)) == ["db-2"]
+
+
+def test_claims_are_not_marked_for_deletion_while_the_scale_down_waits(
+    stateful_set: Any, member: Any, now: Any
+) -> None:
+    sts = stateful_set(1, volumeClaimTemplates=[CLAIM], persistentVolumeClaimRetentionPolicy={"whenScaled": "Delete"})
+    claims = {name: claim_of(sts, name) for name in ("data-db-0", "data-db-1")}
+    result = reconcile(View(sts, (member(sts, 0, ready=False), member(sts, 1)), claims=claims), now)
+    assert not any(isinstance(intent, Patch) for intent in result.intents)
+
+
+def test_claim_gets_the_finalizers_and_owners_of_its_template(stateful_set: Any, now: Any) -> None:
+    owners = [{"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "u", "controller": True}]
+    template = CLAIM | {"metadata": {"name": "data", "finalizers": ["example.com/x"], "ownerReferences": owners}}
+    sts = stateful_set(volumeClaimTemplates=[template], persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete"})
+    (claim,) = created(reconcile(View(sts), now), "PersistentVolumeClaim")
+    assert (claim["metadata"]["finalizers"], claim["metadata"]["ownerReferences"]) == (["example.com/x"], owners)
