@@ -2,6 +2,10 @@
 
 Each Service with a selector has one, and so does the API's Service. They are built from the slices, so the same rules
 apply. Kubernetes has deprecated Endpoints since 1.33. Its limit of 1,000 addresses applies here too.
+
+If a Service loses its selector, its Endpoints and slices stay, so it keeps serving. The Endpoints then belong to the
+user, and are mirrored. Once the user changes or deletes them, the old slices are deleted, so that they do not send
+traffic to the addresses of pods that may be gone.
 """
 
 from __future__ import annotations
@@ -20,9 +24,16 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.network.endpointslice import SERVICE_LABEL, service_of
+from control.controllers.network.endpointslice import (
+    HEADLESS_LABEL,
+    SERVICE_LABEL,
+    TRIGGER_TIME,
+    is_managed,
+    selects_pods,
+    service_of,
+)
 from control.views.kinds import Endpoints
-from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Result
+from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Plan, Result
 from steersman.document import Document
 from steersman.types import EndpointSlice, Service
 from steersman_common.ipfamilies import families_of
@@ -33,6 +44,9 @@ TRUNCATED: Final = "endpoints.kubernetes.io/over-capacity"
 ADDRESSES_MAX: Final = 1000
 LOOPBACK: Final = ("127.", "::1")  # a standalone test member may have such an address, which is invalid in Endpoints
 API: Final = ("default", "kubernetes")  # gets Endpoints although it has no selector
+
+Port = tuple[str, int, str, str]  # name, number, protocol and appProtocol
+Addresses = tuple[list[Document], list[Document]]  # ready and not ready
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,61 +71,94 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
             return NOTHING
         delete = Delete.of(existing)
         return Result((delete,), None, (f"service {existing.key} no longer exists",))
-    subsets, truncated = _subsets(view.slices, families_of(service)[0].name)
-    labels = {**service.metadata.labels, MANAGED_BY: NAME}
+    if not selects_pods(service) and (service.namespace, service.name) != API:
+        return _delete_outdated_slices(service, view)
+    subsets, truncated = _subsets(service, view.slices)
+    labels = _labels(service)
+    annotations = {TRIGGER_TIME: _trigger_time(service, view), TRUNCATED: "truncated" if truncated else None}
     if existing is None:
         metadata: Document = {"name": service.name, "namespace": service.namespace, "labels": labels}
-        if truncated:
-            metadata["annotations"] = {TRUNCATED: "truncated"}
+        metadata["annotations"] = {key: value for key, value in annotations.items() if value is not None}
         document = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
         return Result((Create(document, service.namespace),), None, (f"service {service.key} has no Endpoints yet",))
-    if list(existing.subsets) == subsets and labels == existing.metadata.labels:
+    is_current = list(existing.subsets) == subsets and labels == existing.metadata.labels
+    if is_current and not is_abandoned(existing):
         return NOTHING
-    patch = {
-        "metadata": {
-            "labels": dict.fromkeys(existing.metadata.labels) | labels,
-            "annotations": {TRUNCATED: "truncated" if truncated else None},
-        },
-        "subsets": subsets,
-    }
-    change = Patch.of(existing, patch)
+    metadata = {"labels": dict.fromkeys(existing.metadata.labels) | labels, "annotations": annotations}
+    change = Patch.of(existing, {"metadata": metadata, "subsets": subsets})
     return Result((change,), None, (f"the endpoints of service {service.key} changed",))
 
 
-def _subsets(slices: tuple[EndpointSlice, ...], family: str) -> tuple[list[Document], bool]:
-    """Group the addresses by their ports. Also return whether the address limit was exceeded."""
-    groups: dict[tuple[tuple[str, int, str, str], ...], tuple[list[Document], list[Document]]] = {}
-    capacity, truncated = ADDRESSES_MAX, False
+def is_abandoned(endpoints: Endpoints) -> bool:
+    """Return whether this controller last wrote the Endpoints in a release that set no trigger time.
+
+    Such a release deleted the slices when a Service lost its selector, and left the Endpoints behind.
+    """
+    return MANAGED_BY in endpoints.metadata.labels and TRIGGER_TIME not in endpoints.metadata.annotations
+
+
+def _delete_outdated_slices(service: Service, view: View) -> Result:
+    """Delete the slices from the time when a Service had a selector, unless its Endpoints still agree with them."""
+    existing = view.existing
+    if existing is not None and list(existing.subsets) == _subsets(service, view.slices)[0]:
+        return NOTHING
+    plan = Plan()
+    for endpoint_slice in view.slices:
+        plan.add(Delete.of(endpoint_slice), f"delete slice {endpoint_slice.name}: the Endpoints have replaced it")
+    return plan.result()
+
+
+def _labels(service: Service) -> dict[str, str]:
+    labels = {key: value for key, value in service.metadata.labels.items() if key != HEADLESS_LABEL}
+    if service.headless:
+        labels[HEADLESS_LABEL] = ""
+    return labels | {MANAGED_BY: NAME}
+
+
+def _trigger_time(service: Service, view: View) -> str:
+    """Return the latest trigger time of the slices, the Endpoints and the Service's creation."""
+    times = [obj.metadata.annotations.get(TRIGGER_TIME, "") for obj in (*view.slices, view.existing) if obj is not None]
+    return max([service.metadata.creation_timestamp, *times])
+
+
+def _subsets(service: Service, slices: tuple[EndpointSlice, ...]) -> tuple[list[Document], bool]:
+    """Group the ports that have the same addresses. Also return whether the address limit was exceeded."""
+    by_port, truncated = _addresses_by_port(service, slices)
+    subsets: dict[bytes, Document] = {}
+    for port in sorted(by_port, key=lambda port: port or ()):
+        ready, not_ready = (sorted(addresses, key=_ip_sort_key) for addresses in by_port[port])
+        subset = {key: value for key, value in (("addresses", ready), ("notReadyAddresses", not_ready)) if value}
+        subset = subsets.setdefault(msgspec.json.encode(subset), subset)
+        if port is not None:
+            subset.setdefault("ports", []).append(_port(*port))
+    return list(subsets.values()), truncated
+
+
+def _addresses_by_port(
+    service: Service, slices: tuple[EndpointSlice, ...]
+) -> tuple[dict[Port | None, Addresses], bool]:
+    """Return the addresses of each port, and whether some were left out. A Service without ports has the port None."""
+    by_port: dict[Port | None, Addresses] = {}
+    family, capacity = families_of(service)[0].name, ADDRESSES_MAX
     for endpoint_slice in sorted(slices, key=lambda endpoint_slice: endpoint_slice.name):
-        if endpoint_slice.address_type != family:
+        ports = [
+            (port.name or "", port.port or 0, port.protocol, port.app_protocol or "") for port in endpoint_slice.ports
+        ]
+        if endpoint_slice.address_type != family or (service.spec.ports and not ports):
             continue
-        ports = tuple(
-            sorted((p.name or "", p.port or 0, p.protocol, p.app_protocol or "") for p in endpoint_slice.ports)
-        )
-        ready, not_ready = groups.setdefault(ports, ([], []))
         for endpoint in endpoint_slice.endpoints:
-            if endpoint.conditions.terminating and not endpoint.conditions.serving:
-                continue
-            if endpoint.addresses[0].startswith(LOOPBACK):
+            conditions = endpoint.conditions
+            # A terminating pod is ready only with publishNotReadyAddresses.
+            if (conditions.terminating and not conditions.ready) or endpoint.addresses[0].startswith(LOOPBACK):
                 continue
             if not capacity:
-                truncated = True
-                break
+                return by_port, True
             capacity -= 1
-            (not_ready if endpoint.conditions.ready is False else ready).append(_address(endpoint))
-    subsets = []
-    for ports in sorted(groups):
-        ready, not_ready = groups[ports]
-        subset: Document = {}
-        if ready:
-            subset["addresses"] = sorted(ready, key=_ip_sort_key)
-        if not_ready:
-            subset["notReadyAddresses"] = sorted(not_ready, key=_ip_sort_key)
-        if subset:
-            if ports:
-                subset["ports"] = [_port(*port) for port in ports]
-            subsets.append(subset)
-    return subsets, truncated
+            address = _address(endpoint)
+            for port in ports or (None,):
+                ready, not_ready = by_port.setdefault(port, ([], []))
+                (not_ready if conditions.ready is False else ready).append(address)
+    return by_port, False
 
 
 def _address(endpoint: Any) -> Document:
@@ -160,7 +207,5 @@ class EndpointsController(Controller[NamespacedName, View]):
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
         service, existing = self._services.get(*key), self._endpoints.get(*key)
-        if service is not None and not service.spec.selector and key != API:
-            return None  # the user manages these Endpoints
-        slices = self._slices.by_index("service", f"{key[0]}/{key[1]}") if service is not None else ()
-        return View(service, tuple(slices), existing)
+        slices = self._slices.by_index("service", f"{key[0]}/{key[1]}")
+        return View(service, tuple(slices if key == API else filter(is_managed, slices)), existing)

@@ -11,7 +11,8 @@ A named target port is resolved for each pod, and pods with the same port number
 
 The controller minimizes writes. An endpoint stays in its slice, and new endpoints first fill slices that change anyway.
 A slice whose ports no pod has any more is reused for other ports, and only empty slices are deleted. A Service without
-endpoints keeps one slice without ports, which tells consumers that there are none.
+endpoints keeps one slice without ports, which tells consumers that there are none. If a Service
+loses its selector or becomes an ExternalName, its slices stay as they are: see `endpoints`.
 
 Source of the rules: KEP-752, KEP-1672.
 """
@@ -32,7 +33,7 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.framework.ownerreferences import controller_reference
+from control.controllers.framework.ownerreferences import controlled_by, controller_reference
 from control.controllers.network import topologyhints
 from control.views.kinds import Pod
 from steersman import quantity
@@ -51,6 +52,8 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 MANAGED_BY = "endpointslice-controller.k8s.io"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
+# Annotation: when the pod or Service changed that caused the last write. Proxies measure their latency from it.
+TRIGGER_TIME = "endpoints.kubernetes.io/last-change-trigger-time"
 # Nodes with these labels do not count towards a zone's CPUs.
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 GENERATED_BASE_MAX = 57  # a slice's name ends in "-" and five more characters
@@ -80,13 +83,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     """Make the slices match the pods."""
     plan = Plan()
     service = view.service
-    if service.deleting:
-        return plan.result()  # the garbage collector deletes the slices
-    if not service.spec.selector or service.spec.type == "ExternalName":
-        for endpoint_slice in view.slices:
-            plan.add(Delete.of(endpoint_slice), f"delete slice {endpoint_slice.name}: the Service selects no pods")
+    if not selects_pods(service):
         return plan.result()
-    labels = _labels(service)
     desired = _desired_endpoints(view)
     existing: dict[Group, list[EndpointSlice]] = {group: [] for group in desired}
     spare: list[EndpointSlice] = []
@@ -100,10 +98,20 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
             or [endpoint_slice for endpoint_slice in spare if endpoint_slice.address_type == group[0]][:1]
         )
         spare = [endpoint_slice for endpoint_slice in spare if endpoint_slice not in slices]
-        _distribute(service, group, endpoints, slices, labels, plan)
+        _distribute(view, group, endpoints, slices, plan)
     for endpoint_slice in spare:
         plan.add(Delete.of(endpoint_slice), f"delete slice {endpoint_slice.name}: no endpoint has its ports")
     return plan.result()
+
+
+def selects_pods(service: Service) -> bool:
+    """Return whether a Service's endpoints follow from its pods."""
+    return bool(service.spec.selector) and service.spec.type != "ExternalName"
+
+
+def is_managed(endpoint_slice: EndpointSlice) -> bool:
+    """Return whether this controller wrote a slice."""
+    return endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
 
 
 def _desired_endpoints(view: View) -> dict[Group, dict[str, Endpoint]]:
@@ -210,15 +218,10 @@ def _hints(view: View, pod: Pod) -> EndpointHints | None:
 
 
 def _distribute(
-    service: Service,
-    group: Group,
-    endpoints: dict[str, Endpoint],
-    slices: list[EndpointSlice],
-    labels: dict[str, str],
-    plan: Plan,
+    view: View, group: Group, endpoints: dict[str, Endpoint], slices: list[EndpointSlice], plan: Plan
 ) -> None:
     """Distribute one group's endpoints over its slices."""
-    unplaced = dict(endpoints)
+    service, unplaced = view.service, dict(endpoints)
     contents: dict[str, list[Endpoint]] = {}
     changed: set[str] = set()
     for endpoint_slice in slices:
@@ -251,25 +254,49 @@ def _distribute(
         if not content and needs_placeholder:
             needs_placeholder = False
         patch: dict[str, Any] = {}
+        metadata = _metadata_patch(service, endpoint_slice)
         if name in changed:
+            metadata["annotations"] = {TRIGGER_TIME: _trigger_time(view, content, endpoint_slice.endpoints) or None}
             patch["endpoints"] = [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in content]
         if endpoint_slice.ports != group[1]:
             patch["ports"] = _port_documents(group)
-        if endpoint_slice.metadata.labels != labels:
-            removed_labels = {key: None for key in endpoint_slice.metadata.labels if key not in labels}
-            patch["metadata"] = {"labels": {**removed_labels, **labels}}
+        if metadata:
+            patch["metadata"] = metadata
         if patch:
             plan.add(
                 Patch(EndpointSlice, name, patch, endpoint_slice.namespace, uid=endpoint_slice.uid),
                 f"update slice {name}",
             )
-    while new or needs_placeholder:
+    while (new or needs_placeholder) and not service.deleting:
         needs_placeholder = False
         part, new = new[:SLICE_MAX], new[SLICE_MAX:]
         plan.add(
-            _create(service, group, part, labels),
+            _create(view, group, part),
             f"create a slice of {len(part)} endpoints for {service.name}",
         )
+
+
+def _metadata_patch(service: Service, endpoint_slice: EndpointSlice) -> Document:
+    """Restore a slice's labels and owner. A Service that was recreated takes over the slices of its predecessor."""
+    patch: Document = {}
+    labels = _labels(service)
+    if endpoint_slice.metadata.labels != labels:
+        patch["labels"] = dict.fromkeys(endpoint_slice.metadata.labels) | labels
+    if not service.deleting and not controlled_by(endpoint_slice, service):
+        patch["ownerReferences"] = [controller_reference(service)]
+    return patch
+
+
+def _trigger_time(view: View, endpoints: Iterable[Endpoint], before: Iterable[Endpoint] = ()) -> str:
+    """Return the earliest change of readiness that `before` does not show yet, or "" if there is none."""
+    if not view.slices:
+        return view.service.metadata.creation_timestamp
+    shown = {(_pod_name(endpoint), endpoint.conditions.serving) for endpoint in before}
+    changed = {
+        _pod_name(endpoint) for endpoint in endpoints if (_pod_name(endpoint), endpoint.conditions.serving) not in shown
+    }
+    conditions = (pod.condition("Ready") for pod in view.pods if pod.name in changed)
+    return min((condition.last_transition_time for condition in conditions if condition is not None), default="")
 
 
 def _fill(content: list[Endpoint], new: list[Endpoint]) -> list[Endpoint]:
@@ -301,10 +328,13 @@ def _labels(service: Service) -> dict[str, str]:
     return labels
 
 
-def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], labels: dict[str, str]) -> Create:
+def _create(view: View, group: Group, endpoints: list[Endpoint]) -> Create:
+    service = view.service
     service_ref = reference(service)
     documents = [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in endpoints]
-    document = slice_document(service, group, documents, labels)
+    document = slice_document(service, group, documents, _labels(service))
+    if trigger_time := _trigger_time(view, endpoints):
+        document["metadata"]["annotations"] = {TRIGGER_TIME: trigger_time}
     failed = RecordEvent(service_ref, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
     return Create(document, service.namespace, failed=failed)
 
@@ -362,11 +392,10 @@ class EndpointSliceController(Controller[NamespacedName, View]):
                     enqueue((service.namespace, service.name), cause)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-            endpoint_slice = new or old
-            assert endpoint_slice is not None
-            name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
-            if name and endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
-                enqueue((endpoint_slice.namespace, name), self._slices.change_revision)
+            for endpoint_slice in filter(None, (old, new)):
+                name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+                if name and is_managed(endpoint_slice):
+                    enqueue((endpoint_slice.namespace, name), self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             zones = [version.metadata.labels.get(ZONE_LABEL) if version is not None else None for version in (old, new)]
@@ -389,11 +418,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
             pods = self._pods.list(service.namespace, from_labels(service.spec.selector))
         nodes = (self._nodes.get("", pod.spec.node_name) for pod in pods)
         zones = {node.name: node.metadata.labels[ZONE_LABEL] for node in nodes if node is not None and _has_zone(node)}
-        slices = (
-            endpoint_slice
-            for endpoint_slice in self._slices.by_index("service", f"{service.namespace}/{service.name}")
-            if endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
-        )
+        slices = filter(is_managed, self._slices.by_index("service", service.key))
         return View(service, tuple(pods), tuple(slices), zones, self._cpus(service))
 
     def _cpus(self, service: Service) -> dict[str, float]:

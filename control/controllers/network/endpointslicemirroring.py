@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.network.endpoints import API
+from control.controllers.network.endpoints import API, is_abandoned
 from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
 from control.controllers.network.endpointslice import (
     MANAGED_BY_LABEL,
@@ -36,6 +36,10 @@ NAME: Final = "endpointslice-mirroring-controller"
 MANAGED_BY: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_LABEL: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
+ABANDONED: Final = (
+    "the addresses are left over from the Service's former selector. To send traffic to them, remove the label "
+    f"{ENDPOINTS_MANAGED_BY}"
+)
 ADDRESSES_MAX: Final = 1000  # per slice, as in Kubernetes
 
 
@@ -60,6 +64,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     reusable = {}
     skip_reason = _skip_reason(view)
     desired = {} if skip_reason or view.endpoints is None else _desired_endpoints(view.endpoints)
+    if skip_reason == ABANDONED and view.endpoints is not None and view.endpoints.subsets:
+        plan.add(RecordEvent(reference(view.endpoints), WARNING, "NotMirrored", ABANDONED))
     for mirror in sorted(view.slices, key=lambda mirror: mirror.name):
         group = (mirror.address_type, mirror.ports)
         if mirror.deleting:
@@ -87,8 +93,10 @@ def _skip_reason(view: View) -> str:
         return "the Endpoints object no longer exists"
     if service is None or service.deleting:
         return "no Service has this name"
-    if service.spec.selector or endpoints.key == "/".join(API) or ENDPOINTS_MANAGED_BY in endpoints.metadata.labels:
+    if service.spec.selector or endpoints.key == "/".join(API):
         return "another controller manages the Service's slices"
+    if is_abandoned(endpoints):
+        return ABANDONED
     if endpoints.metadata.labels.get(SKIP_LABEL) == "true":
         return f"the label {SKIP_LABEL} is set"
     if LEADER_ANNOTATION in endpoints.metadata.annotations:
@@ -147,7 +155,8 @@ class EndpointSliceMirroringController(Controller[NamespacedName, View]):
         def changed(old: Service | Endpoints | None, new: Service | Endpoints | None) -> None:
             obj = new or old
             assert obj is not None
-            if ENDPOINTS_MANAGED_BY not in obj.metadata.labels:
+            service = self._services.get(obj.namespace, obj.name)
+            if isinstance(obj, Service) or service is None or not service.spec.selector:
                 enqueue((obj.namespace, obj.name), obj.metadata.revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:

@@ -175,3 +175,12 @@ async def test_always_allow_evicts_only_unready_pods_past_the_budget(api: Any) -
     await api.client.patch("poddisruptionbudgets", "web", policy, "default")
     assert await evict(api, "unready") is None
     assert await evict(api, "ready") is not None
+
+
+async def test_refusal_says_why_the_budget_could_not_be_computed(api: Any) -> None:
+    await running(api, "ready")
+    failed = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "found no controllers"}
+    await budget(api, disruptionsAllowed=0, conditions=[failed | {"lastTransitionTime": "2026-01-01T00:00:00Z"}])
+    refused = await evict(api, "ready")
+    assert refused is not None
+    assert refused.causes[0].message.endswith("failed sync: found no controllers")

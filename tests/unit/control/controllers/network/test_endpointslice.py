@@ -5,14 +5,18 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.network.endpointslice import SLICE_MAX, View, _endpoint_fields, reconcile
-from steersman._reconciliation.intents import Create, Delete, Patch
+from control.controllers.network.endpointslice import SLICE_MAX, TRIGGER_TIME, View, _endpoint_fields, reconcile
+from steersman._reconciliation.intents import Create, Patch
 from steersman.types import EndpointSlice, Service
+
+CREATED = "2026-01-01T10:00:00Z"
 
 
 def service(**spec: Any) -> Service:
     spec = {"selector": {"app": "web"}, "ports": [{"name": "http", "port": 80, "targetPort": "web"}], **spec}
-    return Service.from_dict({"metadata": {"name": "web", "namespace": "default", "uid": "s"}, "spec": spec})
+    return Service.from_dict(
+        {"metadata": {"name": "web", "namespace": "default", "uid": "s", "creationTimestamp": CREATED}, "spec": spec}
+    )
 
 
 def stored(create: Create, name: str) -> EndpointSlice:
@@ -106,10 +110,10 @@ def test_one_empty_slice_stays(backend: Any, now: Any) -> None:
     assert [(type(i).__name__, i.name) for i in result.intents] == [("Patch", "web-0"), ("Delete", "web-1")]
 
 
-def test_a_service_that_selects_nothing_any_more_loses_its_slices(backend: Any, now: Any) -> None:
+def test_a_service_that_selects_nothing_any_more_keeps_its_slices(backend: Any, now: Any) -> None:
     (create,) = only(reconcile(View(service(), (backend(1),), ()), now), Create)
     result = reconcile(View(service(selector={}), (), (stored(create, "web-0"),)), now)
-    assert [i.name for i in only(result, Delete)] == ["web-0"]
+    assert result.intents == ()
 
 
 def test_headless_services_publish_hostnames(backend: Any, now: Any) -> None:
@@ -157,3 +161,29 @@ def test_a_returned_node_that_reports_its_pod_as_unready_triggers_an_update(back
         return backend(1, status={"conditions": [ready, {"type": "ContainersReady", "status": containers_ready}]})
 
     assert _endpoint_fields(unready("NodeNotReady", "True")) != _endpoint_fields(unready("ContainersNotReady", "False"))
+
+
+def test_first_slice_is_triggered_by_the_creation_of_the_service(backend: Any, now: Any) -> None:
+    (create,) = only(reconcile(View(service(), (backend(1),), ()), now), Create)
+    assert create.document["metadata"]["annotations"] == {TRIGGER_TIME: CREATED}
+
+
+def test_trigger_time_is_that_of_the_pod_whose_readiness_changed(backend: Any, now: Any) -> None:
+    (create,) = only(reconcile(View(service(), (backend(1), backend(2)), ()), now), Create)
+    pods = (backend(1), backend(2, ready=False, since="2026-01-01T11:59:00Z"))
+    (patch,) = only(reconcile(View(service(), pods, (stored(create, "web-0"),)), now), Patch)
+    assert patch.patch["metadata"] == {"annotations": {TRIGGER_TIME: "2026-01-01T11:59:00Z"}}
+
+
+def test_recreated_service_takes_over_the_slices_of_its_predecessor(backend: Any, now: Any) -> None:
+    (create,) = only(reconcile(View(service(), (backend(1),), ()), now), Create)
+    recreated = replace(service(), metadata=replace(service().metadata, uid="new"))
+    (patch,) = only(reconcile(View(recreated, (backend(1),), (stored(create, "web-0"),)), now), Patch)
+    assert [owner["uid"] for owner in patch.patch["metadata"]["ownerReferences"]] == ["new"]
+
+
+def test_terminating_service_has_its_slices_updated_but_not_recreated(backend: Any, now: Any) -> None:
+    (create,) = only(reconcile(View(service(), (backend(1),), ()), now), Create)
+    terminating = replace(service(), metadata=replace(service().metadata, deletion_timestamp=CREATED))
+    assert len(only(reconcile(View(terminating, (backend(2),), (stored(create, "web-0"),)), now), Patch)) == 1
+    assert reconcile(View(terminating, (backend(2),), ()), now).intents == ()

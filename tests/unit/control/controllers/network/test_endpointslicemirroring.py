@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from control.controllers.network.endpoints import MANAGED_BY as OURS
+from control.controllers.network.endpointslice import TRIGGER_TIME
 from control.controllers.network.endpointslicemirroring import LEADER_ANNOTATION, SKIP_LABEL, View, reconcile
 from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
@@ -69,10 +70,9 @@ def test_a_slice_follows_its_endpoints(now: Any) -> None:
         (endpoints("192.0.2.1"), None),
         (endpoints("192.0.2.1"), service(selector={"a": "b"})),
         (endpoints("192.0.2.1", labels={SKIP_LABEL: "true"}), service()),
-        (endpoints("192.0.2.1", labels={OURS: "endpoint-controller"}), service()),
         (endpoints("192.0.2.1", annotations={LEADER_ANNOTATION: "{}"}), service()),
     ],
-    ids=["gone", "no service", "selector", "skipped", "made from slices", "leader record"],
+    ids=["gone", "no service", "selector", "skipped", "leader record"],
 )
 def test_what_is_not_to_be_mirrored_has_no_slices(now: Any, source: Endpoints | None, of: Service | None) -> None:
     present = mirrored(now, endpoints("192.0.2.1"))
@@ -89,3 +89,17 @@ def test_addresses_beyond_the_limit_are_reported(now: Any) -> None:
     assert isinstance(event, RecordEvent)
     assert (event.type, event.reason) == ("Warning", "TooManyAddressesToMirror")
     assert event.message.endswith(" 2 addresses were skipped")
+
+
+def test_endpoints_of_a_removed_selector_are_mirrored(now: Any) -> None:
+    left = endpoints(
+        "10.0.0.1", labels={OURS: "endpoint-controller"}, annotations={TRIGGER_TIME: "2026-01-01T10:00:00Z"}
+    )
+    assert mirrored(now, left).endpoints[0].addresses == ("10.0.0.1",)
+
+
+def test_endpoints_that_an_earlier_release_left_behind_are_reported_and_not_mirrored(now: Any) -> None:
+    left = endpoints("10.0.0.1", labels={OURS: "endpoint-controller"})
+    (event,) = reconcile(View(left, service(), ()), now).intents
+    assert isinstance(event, RecordEvent)
+    assert f"remove the label {OURS}" in event.message
