@@ -131,6 +131,7 @@ async def test_a_finished_job_is_orphaned_and_deleted(node: Any) -> None:
 async def test_a_suspended_job_gives_its_pods_up_without_counting_them(node: Any) -> None:
     await node.apply(job(parallelism=3, completions=3))
     await node.fixpoint()
+    first = (await node.client.get(Job, "work")).status
     await node.client.patch(Job, "work", {"spec": {"suspend": True}})
     await node.fixpoint()
     held = (await node.client.get(Job, "work")).status
@@ -140,7 +141,7 @@ async def test_a_suspended_job_gives_its_pods_up_without_counting_them(node: Any
     await node.fixpoint()
     again = (await node.client.get(Job, "work")).status
     assert (again.active, again.holds("Suspended")) == (3, False)
-    assert again.start_time > held.start_time
+    assert again.start_time > first.start_time
 
 
 async def test_a_finished_job_goes_with_its_pods_when_its_time_is_over(node: Any) -> None:
