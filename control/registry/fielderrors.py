@@ -58,6 +58,7 @@ class ErrorList:
     def __init__(self, *, stops: bool = False) -> None:
         self.causes: list[Cause] = []
         self._stops = stops
+        self._is_stricter = False
 
     def __bool__(self) -> bool:
         return bool(self.causes)
@@ -69,9 +70,11 @@ class ErrorList:
         A cluster can hold objects that break such a rule: see `control.api.writes.restorations`.
         """
         first = len(self.causes)
+        was_stricter, self._is_stricter = self._is_stricter, True
         try:
             yield
         finally:
+            self._is_stricter = was_stricter
             added = self.causes[first:]
             self.causes[first:] = [StricterCause(cause.reason, cause.message, cause.field) for cause in added]
 
@@ -80,10 +83,17 @@ class ErrorList:
         """The errors that come from `stricter` rules."""
         return [cause for cause in self.causes if isinstance(cause, StricterCause)]
 
+    @property
+    def binding_count(self) -> int:
+        """The number of errors that cannot be excused. Skip further checks only if this number has risen."""
+        return len(self.causes) - len(self.newly_refused)
+
     def _add(self, reason: str, title: str, path: str, detail: str) -> None:
+        if self._stops and self._is_stricter and len(self.causes) > CAUSE_LIMIT:
+            return  # it would not be shown, and the older rules must still run
         message = f"{title}: {detail[:DETAIL_LIMIT]}" if detail else title
         self.causes.append(Cause(f"FieldValue{reason}", message, path[:DETAIL_LIMIT]))
-        if self._stops and len(self.causes) > CAUSE_LIMIT:
+        if self._stops and not self._is_stricter and len(self.causes) > CAUSE_LIMIT:
             raise TooManyErrors
 
     def required(self, path: str, detail: str = "") -> None:
@@ -170,6 +180,7 @@ class ErrorList:
         """Raise ApiError Invalid (422) if any errors were collected."""
         causes = self.causes[:CAUSE_LIMIT]
         if len(self.causes) > CAUSE_LIMIT:
-            causes.append(Cause("FieldValueTooMany", f"only the first {CAUSE_LIMIT} errors are shown"))
+            cause_type = Cause if self.binding_count else StricterCause
+            causes.append(cause_type("FieldValueTooMany", f"only the first {CAUSE_LIMIT} errors are shown"))
         if causes:
             raise invalid(kind, name, causes, group=group)

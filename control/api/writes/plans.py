@@ -118,7 +118,7 @@ class Change(Write):
         try:
             warnings += registry.prepare_create(resource, document, facts)
         except ApiError as error:
-            warnings += await self._excuse(error, resource, document, None)
+            warnings += await self._excuse(error, resource, document)
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._webhook_responses)
@@ -202,7 +202,7 @@ class Change(Write):
         try:
             warnings += registry.prepare_update(resource, document, old, facts, subresource=subresource)
         except ApiError as error:
-            warnings += await self._excuse(error, resource, document, old)
+            warnings += await self._excuse(error, resource, document)
         if is_scale:
             request.document = registry.to_scale(resource, document)
         _validate(request, view)
@@ -295,11 +295,11 @@ class Change(Write):
     def _check_admitted(self) -> None:
         """Refuse a new object for a reason that Kubernetes checks only after admission."""
 
-    async def _excuse(self, error: ApiError, resource: Resource, document: Document, old: Document | None) -> list[str]:
+    async def _excuse(self, error: ApiError, resource: Resource, document: Document) -> list[str]:
         """Return a validation's errors as warnings if the write only brings back an earlier state, or else raise them."""
         if not restorations.breaks_only_stricter_rules(error):
             raise error
-        if not self._restores and not await restorations.is_rollback(self._context.store, resource, document, old):
+        if not self._restores and not await restorations.is_rollback(self._context.store, resource, document, error):
             raise error
         return restorations.warnings(error)
 

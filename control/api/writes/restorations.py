@@ -12,7 +12,7 @@ A client can pose as an undo or a restore. It then stores only what a released v
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from control.api.context import cause_of
 from control.ca.identity import Caller
@@ -27,12 +27,12 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.savedobjects import RESTORE_MANAGER
 
 PAGE_SIZE: Final = 100  # revisions that are decoded at once
-_POD_SPEC: Final = ("spec", "template", "spec")
-# For each workload, the kind of its revisions, and where a revision holds the pod spec.
+_TEMPLATE: Final = ("spec", "template")
+# For each workload, the kind of its revisions, and where a revision holds the pod template.
 _HISTORIES: Final = {
-    "deployments.apps": ("ReplicaSet", _POD_SPEC),
-    "statefulsets.apps": ("ControllerRevision", ("data", *_POD_SPEC)),
-    "daemonsets.apps": ("ControllerRevision", ("data", *_POD_SPEC)),
+    "deployments.apps": ("ReplicaSet", _TEMPLATE),
+    "statefulsets.apps": ("ControllerRevision", ("data", *_TEMPLATE)),
+    "daemonsets.apps": ("ControllerRevision", ("data", *_TEMPLATE)),
 }
 
 
@@ -43,25 +43,33 @@ def is_restoration(options: pb.WriteOptions, caller: Caller) -> bool:
     return bool(options.cause.actor and change_undone_by(cause_of(options, caller).actor))
 
 
-async def is_rollback(store: Store, resource: Resource, document: Document, old: Document | None) -> bool:
-    """Return whether an update gives a workload the pod spec of one of its earlier revisions."""
-    if old is None or resource.qualified not in _HISTORIES:
+async def is_rollback(store: Store, resource: Resource, document: Document, error: ApiError) -> bool:
+    """Return whether a workload's errors are all in its template, and one of its revisions has that template."""
+    if resource.qualified not in _HISTORIES:
         return False
-    pod_spec = value_at(document, _POD_SPEC)
-    if pod_spec == value_at(old, _POD_SPEC):
+    if not all(cause.field.startswith("spec.template.") for cause in error.causes):
         return False
+    template = _comparable(value_at(document, _TEMPLATE))
     kind, path = _HISTORIES[resource.qualified]
-    metadata = old["metadata"]
+    metadata = document["metadata"]
     prefix = REGISTRY.find(api_version="apps/v1", kind=kind).namespace_prefix(metadata["namespace"])
     after = ""
     while True:
         page = await store.range(prefix, limit=PAGE_SIZE, after=after)
         for kv in page.kvs:
-            if metadata["uid"].encode() in kv.value and value_at(decode_stored(kv.value), path) == pod_spec:
+            if (
+                metadata["uid"].encode() in kv.value
+                and _comparable(value_at(decode_stored(kv.value), path)) == template
+            ):
                 return True
         if not page.more:
             return False
         after = page.kvs[-1].key
+
+
+def _comparable(template: Any) -> tuple[Any, Any]:
+    """Return a template's annotations and spec. A revision adds a label and a patch directive to the rest."""
+    return value_at(template, ("metadata", "annotations")), value_at(template, ("spec",))
 
 
 def breaks_only_stricter_rules(error: ApiError) -> bool:
