@@ -74,9 +74,8 @@ def node_lease(cluster: Cluster) -> Iterator[Affected]:
     fenced = [pod for pod in running_pods(cluster) if pod.metadata.annotations.get(FENCING) == "lease"]
     if fenced and needed_s:
         for flags in cluster.member_flags():
-            if (
-                parse_seconds("--node-lease", flags.get("--node-lease", "8s")) < needed_s
-            ):  # the default of version 0.2.0
+            lease = flags.get("--node-lease", "8s")  # the default of version 0.2.0
+            if parse_seconds("--node-lease", lease) < needed_s:
                 yield from (Affected(f"{label('pod', pod)} needs {needed_s:g}s", breaks=True) for pod in fenced)
 
 

@@ -108,7 +108,7 @@ class Userspace:
                 desired.add(relay_key)
                 relay = self._relays.get(relay_key) or await self._open(relay_key)
                 relay.endpoints = [(target.address, target.port) for target in targets]
-                if service is None or not affinity(service):
+                if not affinity(service):
                     relay.sticky = None
                 elif relay.sticky is None:
                     relay.sticky = {}

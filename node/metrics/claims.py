@@ -175,7 +175,6 @@ class ClaimUsage:
         stats = []
         if pod is not None:
             for volume in pod.spec.volumes:
-                assert pod is not None
                 name = claim_name(pod.name, volume)
                 if (measured := self._measurements.get(f"{pod.namespace}/{name}")) is not None:
                     usage = measured.usage

@@ -166,7 +166,8 @@ class BareLab:
             "--cgroup",
             "--fork",
             sys.executable,
-            *("-P", str(Path(__file__).with_name("bare_host_init.py"))),
+            "-P",
+            str(Path(__file__).with_name("bare_host_init.py")),
             str(disk / "host.json"),
         ]
         hosts.start(argv, group, disk / "console.log", everywhere=True)

@@ -9,9 +9,11 @@ import re
 import socket
 import ssl
 from base64 import b64encode
+from collections.abc import Iterator
 
 import aiohttp
 import grpc.aio
+import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
@@ -27,12 +29,20 @@ from tests.unit.control.ingress.asking import ingress, rule
 TLS = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")
 
 
+@pytest.fixture
+def _no_events(node: Node) -> Iterator[None]:
+    yield
+    assert not node.events
+
+
+without_events = pytest.mark.usefixtures("_no_events")
+
+
 async def serve_echo(node: Node, session: aiohttp.ClientSession, *ingresses: Ingress) -> None:
     """Serve Ingresses whose backend echoes each request, and wait until Envoy has them."""
     node.service("web", await node.backend(echo))
     node.serve(*ingresses, ingress(rule("/", host="ready.example"), "ready"))
     await node.until(session, lambda status, _: status == 200, headers={"host": "ready.example"})
-    assert not node.events
 
 
 async def status_of(node: Node, session: aiohttp.ClientSession, host: str) -> int:
@@ -40,6 +50,7 @@ async def status_of(node: Node, session: aiohttp.ClientSession, host: str) -> in
         return answer.status
 
 
+@without_events
 async def test_rewrite_target_changes_the_path_and_keeps_the_query(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/shop(/|$)(.*)", host="a.example"), rewrite_target="/$2"))
     async with session.get(node.url("/shop/cart?a=1"), headers={"host": "a.example"}) as answer:
@@ -47,6 +58,7 @@ async def test_rewrite_target_changes_the_path_and_keeps_the_query(node: Node, s
     assert (answer.status, received["path"]) == (200, "/cart?a=1")
 
 
+@without_events
 async def test_the_backend_gets_the_host_and_the_client_address(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/", host="a.example")))
     async with session.get(node.url(), headers={"host": "a.example"}) as answer:
@@ -54,6 +66,7 @@ async def test_the_backend_gets_the_host_and_the_client_address(node: Node, sess
     assert (received["host"], received["x-real-ip"]) == ("a.example", "127.0.0.1")
 
 
+@without_events
 async def test_whitelist_source_range_admits_only_its_addresses(node: Node, session: aiohttp.ClientSession) -> None:
     allowed = ingress(rule("/", host="allowed.example"), "allowed", whitelist_source_range="127.0.0.0/8")
     denied = ingress(rule("/", host="denied.example"), "denied", whitelist_source_range="192.0.2.0/24")
@@ -62,29 +75,34 @@ async def test_whitelist_source_range_admits_only_its_addresses(node: Node, sess
     assert await status_of(node, session, "denied.example") == 403
 
 
+@without_events
 async def test_limit_rpm_returns_503_after_the_burst(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/", host="a.example"), limit_rpm="1", limit_burst_multiplier="1"))
     assert [await status_of(node, session, "a.example") for _ in range(3)] == [200, 200, 503]
 
 
+@without_events
 async def test_enable_cors_allows_every_origin(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/"), enable_cors="true"))
     async with session.get(node.url(), headers={"origin": "http://other.example"}) as answer:
         assert answer.headers["Access-Control-Allow-Origin"] == "*"
 
 
+@without_events
 async def test_cookie_affinity_sets_a_cookie(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/"), affinity="cookie"))
     async with session.get(node.url()) as answer:
         assert "INGRESSCOOKIE" in answer.headers["Set-Cookie"]
 
 
+@without_events
 async def test_proxy_body_size_refuses_a_larger_body(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/"), proxy_body_size="1k"))
     async with session.post(node.url(), data=b"x" * 2000) as answer:
         assert answer.status == 413
 
 
+@without_events
 async def test_metrics_count_requests_by_host_and_status(node: Node, session: aiohttp.ClientSession) -> None:
     await serve_echo(node, session, ingress(rule("/", host="a.example")))
     await status_of(node, session, "a.example")

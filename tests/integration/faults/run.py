@@ -541,8 +541,7 @@ def main() -> int:
             *("--seconds", str(seconds)),
             *("--seed", str(given.seed)),
             *("--only", given.only),
-            *("--inside", prefix),
-            str(folder),
+            *("--inside", prefix, str(folder)),
         ]
         code = subprocess.run(argv, check=False).returncode
     finally:

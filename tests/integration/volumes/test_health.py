@@ -192,9 +192,20 @@ def failed_volume(
         yield FailedVolume(use, place, hog, open_file)
 
 
-def test_a_failed_volume_is_not_repaired_while_the_disk_is_full(disk: Disk, failed_volume: FailedVolume) -> None:
+def wait_until_released(volume: FailedVolume) -> None:
+    image = provisioned.image_of(volume.use.volume)
+    wait_until(lambda: not diskimage.has_failed(image), "the kernel has released the image")
+
+
+def test_a_failed_volume_is_repaired_only_after_the_disk_has_space_again(
+    disk: Disk, failed_volume: FailedVolume
+) -> None:
     with pytest.raises(OSError, match="is full"):
         disk.plugin.set_up(failed_volume.use)
+    failed_volume.hog.unlink()
+    failed_volume.open_file.close()
+    wait_until_released(failed_volume)
+    assert (disk.plugin.set_up(failed_volume.use) / "row").read_text() == "kept"
 
 
 def test_a_failed_volume_is_repaired_only_after_its_last_file_is_closed(
@@ -208,7 +219,7 @@ def test_a_failed_volume_is_repaired_only_after_its_last_file_is_closed(
     assert disk.plugin.needs_remount(use, place)
 
     failed_volume.open_file.close()
-    wait_until(lambda: not diskimage.has_failed(provisioned.image_of(use.volume)), "the kernel has released the image")
+    wait_until_released(failed_volume)
     disk.plugin.set_up(use)
     (place / "more").write_text("written")
     assert (place / "row").read_text() == "kept"
