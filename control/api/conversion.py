@@ -18,7 +18,7 @@ import msgspec
 
 from control import registry
 from control.registry import Resource
-from control.registry.versions import PureConversion
+from control.registry.custom.conversion import CustomConversion
 from control.store.interface import EventBatch, KeyValue
 from steersman.document import Document
 
@@ -81,14 +81,32 @@ class Encoded(NamedTuple):
     value: bytes
     splice: int
     served: Spliced | None = None
+    warnings: Sequence[str] = ()
 
 
-async def to_stored(resource: Resource, document: Document) -> Encoded:
-    """Return the bytes to store for a document of the resource's version. Raises ApiError."""
-    if resource.conversion is None:
+async def to_stored(
+    resource: Resource, document: Document, previous: bytes | None = None, *, restores: bool = False
+) -> Encoded:
+    """Return the bytes to store for a document of the resource's version. Raises ApiError.
+
+    `previous` is the stored object that it replaces, and `restores` says that it is a copy of an earlier object.
+    """
+    conversion = resource.conversion
+    if conversion is None:
         return Encoded(*registry.encode(document))
-    served = registry.encode(document)
-    return Encoded(*registry.encode(await resource.conversion.to_storage(registry.copy(document))), served)
+    if not isinstance(conversion, CustomConversion):
+        served = registry.encode(document)
+        return Encoded(*registry.encode(await conversion.to_storage(registry.copy(document))), served)
+    if conversion.is_storage_version:
+        stored, warnings = conversion.pruned(document, previous, restores=restores)
+        value = registry.encode(stored)
+        return Encoded(*value, value, warnings)
+    stored, warnings = conversion.pruned(
+        await conversion.to_storage(registry.copy(document)), previous, restores=restores
+    )
+    value = registry.encode(stored)
+    (read_back,) = await conversion.from_storage([stored])
+    return Encoded(*value, registry.encode(read_back), warnings)
 
 
 async def convert_version(document: Document, source: Resource, target: Resource) -> Document:
@@ -109,9 +127,10 @@ async def is_stored(resource: Resource, document: Document, current: KeyValue) -
     An object in an older version must be rewritten even by an update that changes nothing. A built-in kind has only
     one storage version, and converting it back can lose details, such as the order of an autoscaler's metrics.
     """
-    if resource.conversion is None or isinstance(resource.conversion, PureConversion):
+    if not isinstance(resource.conversion, CustomConversion):
         return True
     converted = await resource.conversion.to_storage(registry.copy(document))
+    converted, _ = resource.conversion.pruned(converted, current.value, restores=False)
     stored = registry.decode_stored(current.value)
     converted["metadata"]["resourceVersion"] = stored["metadata"].get("resourceVersion")
     return converted == stored

@@ -92,7 +92,7 @@ from control.member.storage import backend
 from control.member.supervision import RESTART_PAUSE_S, supervise
 from control.raft.metrics import ClusterMetrics
 from control.registry import REGISTRY
-from control.registry.custom.kinds import Converter
+from control.registry.custom.conversion import Converter
 from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService

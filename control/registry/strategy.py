@@ -80,7 +80,10 @@ def prepare_update(
             _validate_metadata(resource, document["metadata"], errors)
             update.validate(document, old, errors)
         case "status" if resource.has_status:
+            is_status_removed = resource.is_custom and "status" not in document
             overwrite(document, _with_status(document, old, resource.status_metadata))
+            if is_status_removed:
+                del document["status"]
             _validate_metadata(resource, document["metadata"], errors)
             resource.validate_status(document, old, errors)
         case "finalize" if "finalize" in resource.subresources:

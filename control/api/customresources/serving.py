@@ -22,8 +22,9 @@ from typing import Any
 
 from control import registry
 from control.api.context import ApiContext
+from control.registry.custom.conversion import Converter
 from control.registry.custom.definitions import DEFINITIONS, is_established
-from control.registry.custom.kinds import Converter, CustomKind, kinds_of
+from control.registry.custom.kinds import CustomKind, kinds_of
 from control.watchdog import WATCHDOG, Attempt
 from steersman.document import Document
 from steersman.errors import ApiError

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 
 from control.api.webhooks.client import WebhookClient, WebhookError
+from control.registry.custom.conversion import Converter
 from control.registry.custom.definitions import CONVERSION_REVIEWS
-from control.registry.custom.kinds import Converter
 from steersman.clock import Entropy
 from steersman.document import Document
 from steersman.errors import ApiError

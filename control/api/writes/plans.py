@@ -141,7 +141,8 @@ class Change(Write):
         warnings += allocation.warnings
         try:
             quota_ops = self._quota.ops(resource, None, document, dry_run=self._dry_run)
-            encoded = await conversion.to_stored(resource, document)
+            encoded = await conversion.to_stored(resource, document, restores=self._restores)
+            warnings += encoded.warnings
         except ApiError:
             self._allocator.release(allocation)
             raise
@@ -227,7 +228,8 @@ class Change(Write):
                 document["metadata"].pop("managedFields", None)
             finalized = registry.should_delete_during_update(resource, document)
             quota_ops = self._quota.ops(resource, old, None if finalized else document, dry_run=self._dry_run)
-            encoded = await conversion.to_stored(resource, document)
+            encoded = await conversion.to_stored(resource, document, current.value, restores=self._restores)
+            warnings += encoded.warnings
         except ApiError:
             self._allocator.release(allocation)
             raise

@@ -124,6 +124,6 @@ def _cell(column_type: str, values: list[Any], now: dt.datetime) -> Any:
             except ValueError:
                 return "<invalid>"
     if value is None:
-        return None
+        return "<no value>"
     text = value if isinstance(value, str) else codec.text(value)
     return text if len(text) <= CELL_LIMIT else text[:CELL_LIMIT] + "…"

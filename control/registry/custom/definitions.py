@@ -8,8 +8,8 @@ within a group.
 from __future__ import annotations
 
 import datetime as dt
+import re
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any, Final
 
 from control import cel
@@ -17,11 +17,10 @@ from control.registry import expressions, formats
 from control.registry.codec import copy
 from control.registry.custom import columns, jsonpath
 from control.registry.custom.costs import check_costs
-from control.registry.custom.keywords import NO_FIELD
+from control.registry.custom.defaults import validate_defaults
 from control.registry.custom.rules import compile_rules
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.structural import structural_problems
-from control.registry.custom.values import validate
 from control.registry.documents import condition
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.resources import Column, Resource
@@ -32,6 +31,8 @@ PATTERN_LIMIT: Final = 2_000_000  # RE2 instructions of all patterns: about a se
 SELECTABLE_MAX: Final = 8
 CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # supported versions of ConversionReview
 APPROVED: Final = "api-approved.kubernetes.io"
+APPROVAL_PROCESS: Final = "https://github.com/kubernetes/enhancements/pull/1111"
+DEPRECATION_WARNING_MAX: Final = 256  # bytes
 
 
 def is_established(document: Mapping[str, Any]) -> bool:
@@ -144,18 +145,24 @@ def _validate(document: Document, errors: ErrorList) -> None:
             True,
             "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead",
         )
-    if (group.endswith((".k8s.io", ".kubernetes.io")) or group in ("k8s.io", "kubernetes.io")) and APPROVED not in (
-        meta.get("annotations") or {}
-    ):
-        errors.required(
-            keyed("metadata.annotations", APPROVED),
-            f'protected groups must have approval annotation "{APPROVED}", '
-            "see https://github.com/kubernetes/enhancements/pull/1111",
-        )
+    if f".{group}".endswith((".k8s.io", ".kubernetes.io")):
+        _validate_approval((meta.get("annotations") or {}).get(APPROVED), errors)
     _validate_versions(spec.get("versions") or [], errors)
     _validate_conversion(spec["conversion"], errors)
     if len(errors.causes) == 0:
         _validate_stored_versions(document, errors)
+
+
+def _validate_approval(approval: str | None, errors: ErrorList) -> None:
+    """Validate the annotation that a definition in one of Kubernetes' own groups needs."""
+    path = keyed("metadata.annotations", APPROVED)
+    requirement = f'protected groups must have approval annotation "{APPROVED}"'
+    if approval is None:
+        errors.required(path, f"{requirement}, see {APPROVAL_PROCESS}")
+    elif not re.match(r"unapproved|[A-Za-z][-+.A-Za-z0-9]*://[^/\s]", approval):
+        with errors.stricter():
+            detail = f'{requirement} with either a URL or a reason starting with "unapproved", see {APPROVAL_PROCESS}'
+            errors.invalid(path, approval, detail)
 
 
 def _validate_names(names: Mapping[str, Any], errors: ErrorList) -> None:
@@ -200,14 +207,7 @@ def _validate_versions(versions: list[Document], errors: ErrorList) -> None:
         name = version.get("name", "")
         errors.format(f"{path}.name", name, formats.dns_1035_label(name))
         if version.get("deprecationWarning") is not None:
-            if not version.get("deprecated"):
-                errors.invalid(
-                    f"{path}.deprecationWarning",
-                    version["deprecationWarning"],
-                    "can only be set for deprecated versions",
-                )
-            if not version["deprecationWarning"]:
-                errors.invalid(f"{path}.deprecationWarning", "", "must not be empty if specified")
+            _validate_deprecation_warning(version, f"{path}.deprecationWarning", errors)
         raw = (version.get("schema") or {}).get("openAPIV3Schema")
         has_status = "status" in (version.get("subresources") or {})
         _validate_schema(raw, f"{path}.schema.openAPIV3Schema", errors, has_status=has_status)
@@ -216,6 +216,19 @@ def _validate_versions(versions: list[Document], errors: ErrorList) -> None:
         if scale is not None:
             _validate_scale(scale, f"{path}.subresources.scale", errors)
         _validate_selectable_fields(version.get("selectableFields") or (), raw, f"{path}.selectableFields", errors)
+
+
+def _validate_deprecation_warning(version: Document, path: str, errors: ErrorList) -> None:
+    warning = version["deprecationWarning"]
+    if not version.get("deprecated"):
+        errors.invalid(path, warning, "can only be set for deprecated versions")
+    if not warning:
+        errors.invalid(path, "", "must not be empty if specified")
+    with errors.stricter():
+        if len(warning.encode()) > DEPRECATION_WARNING_MAX:
+            errors.invalid(path, warning, f"must be <= {DEPRECATION_WARNING_MAX} characters long")
+        if not warning.isprintable():
+            errors.invalid(path, warning, "must only contain printable UTF-8 characters")
 
 
 def _has_costly_patterns(versions: Any) -> bool:
@@ -240,32 +253,9 @@ def _validate_schema(raw: Any, path: str, errors: ErrorList, *, has_status: bool
     if len(errors.causes) > error_count:
         return
     tree = StructuralSchema.of(raw)
-    check_costs(compile_rules(tree, path, errors, estimate_cost=True), path, errors)
-    _validate_defaults(tree, path, errors)
-
-
-def _validate_defaults(schema: StructuralSchema, path: str, errors: ErrorList) -> None:
-    """Check that defaults are valid themselves and hold nothing that would be pruned."""
-    if "default" in schema.raw:
-        default_path, value = f"{path}.default", copy({"": schema.raw["default"]})[""]
-        dropped: list[str] = []
-        schema.prune(value, default_path, dropped)
-        for name in dropped:
-            errors.invalid(default_path, schema.raw["default"], f"must not have unknown fields: {name}")
-        if value is None and not schema.nullable:
-            errors.invalid(default_path, None, "must not be null unless nullable is true")
-        schema.fill(value)
-        default_errors = ErrorList()
-        validate(schema, value, default_path, default_errors)
-        errors.causes += [
-            replace(cause, field=default_path) if cause.field == NO_FIELD else cause for cause in default_errors.causes
-        ]
-    for name, child in schema.properties.items():
-        _validate_defaults(child, keyed(f"{path}.properties", name), errors)
-    if schema.items is not None:
-        _validate_defaults(schema.items, f"{path}.items", errors)
-    if isinstance(schema.extra, StructuralSchema):
-        _validate_defaults(schema.extra, f"{path}.additionalProperties", errors)
+    rules = compile_rules(tree, path, errors, estimate_cost=True)
+    check_costs(rules, path, errors)
+    validate_defaults(tree, rules, path, errors)
 
 
 def _validate_scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -293,7 +283,11 @@ def _validate_selectable_fields(fields: Any, raw: Any, path: str, errors: ErrorL
         parts = jsonpath.simple_path(text)
         node = raw
         for part in parts or ():
-            node = (node.get("properties") or {}).get(part) if isinstance(node, dict) else None
+            node = (
+                (node.get("properties") or {}).get(part, node.get("additionalProperties"))
+                if isinstance(node, dict)
+                else None
+            )
         if parts is None or not isinstance(node, dict):
             errors.invalid(field_path, text, "is an invalid path: does not refer to a valid field")
         elif parts[0] == "metadata":
@@ -320,6 +314,11 @@ def _validate_conversion(conversion: Mapping[str, Any], errors: ErrorList) -> No
         errors.required(path)
     elif not set(versions) & set(CONVERSION_REVIEWS):
         errors.invalid(path, versions, f"must include at least one of {', '.join(CONVERSION_REVIEWS)}")
+    with errors.stricter():
+        seen: set[str] = set()
+        for index, version in enumerate(versions):
+            errors.unique(at(path, index), version, seen)
+            errors.format(at(path, index), version, formats.dns_1035_label(version))
 
 
 def validate_client_config(config: Any, path: str, errors: ErrorList) -> None:

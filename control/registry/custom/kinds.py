@@ -2,41 +2,28 @@
 
 Metadata is normalized by Kubernetes' schema, and the rest by the version's own schema. Unknown fields are pruned or
 rejected, defaults are set, and then values and CEL rules are validated. Building the kinds of an accepted CRD cannot fail.
-
-Stored objects are pruned and defaulted again when they are read, because the schema may have changed. If that changes
-nothing, the stored bytes are served directly. Such bytes are cached, so that they are checked only once.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache, cached_property
 from typing import Any, Final
 
-from control.registry import codec, formats, structure
+from control.registry import formats, structure
 from control.registry.context import IGNORE, STRICT
 from control.registry.custom.columns import table_of
-from control.registry.custom.keywords import NO_FIELD
-from control.registry.custom.rules import compile_rules
+from control.registry.custom.conversion import Converter, CustomConversion, SchemaOf, fill_stored
+from control.registry.custom.objects import ObjectValidator
 from control.registry.custom.schema import StructuralSchema
-from control.registry.custom.values import validate
-from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, ErrorList
+from control.registry.documents import value_at
+from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT
 from control.registry.resources import Resource, ScalePaths
 from control.registry.schemas import META, Check, Field, Schema, published
 from steersman.document import Document
-from steersman.errors import ApiError, bad_request
-
-NORMALIZED_CACHE_SIZE: Final = 20_000  # stored values known to be normalized; sized for frequently listed objects
-# After any of these errors, values may not have the types that the CEL rules expect, so the rules are skipped.
-BLOCKING_ERROR_TYPES: Final = frozenset(
-    f"FieldValue{reason}" for reason in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
-)
-RULES_SKIPPED_MESSAGE: Final = (
-    "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
-    "validation"
-)
+from steersman.errors import bad_request
 
 # The fields that every custom resource has, whatever its schema.
 _ENVELOPE: Final = Schema(
@@ -49,8 +36,6 @@ _ENVELOPE: Final = Schema(
     },
 )
 _ENVELOPE_CHECK: Final = Check(_ENVELOPE)
-
-Converter = Callable[[list[Document], str], Awaitable[list[Document]]]
 
 
 @dataclass(frozen=True, eq=False)
@@ -95,7 +80,7 @@ class CustomKind(Resource):
                 del metadata[name]
         # A terminating object's finalizers must remain removable.
         if "deletionTimestamp" in metadata and "uid" in metadata:
-            _fill_stored(self.tree, document)
+            fill_stored(self.tree, document)
         else:
             self.tree.fill(document)
         return warnings
@@ -109,72 +94,19 @@ class CustomKind(Resource):
         return bad_request(f'{self.kind} in version "{self.version}" cannot be handled as a {self.kind}: {reason}')
 
 
-class CustomConversion:
-    """Converts a custom resource between its stored form and one served version."""
-
-    def __init__(self, kind: Callable[[], CustomKind], stored_version: str, convert: Converter | None) -> None:
-        """`convert` calls the conversion webhook. If it is None, conversion changes only the apiVersion."""
-        self._kind = kind
-        self._stored_version = stored_version
-        self._convert = convert
-        self._normalized_values: set[bytes] = set()
-
-    def is_stored_as_served(self, value: bytes) -> bool:
-        """Whether stored bytes have this version, and need no pruning or defaulting."""
-        if value in self._normalized_values:
-            return True
-        kind, document = self._kind(), codec.decode_stored(value)
-        if document.get("apiVersion") != kind.api_version:
-            return False
-        if kind.tree.prune(document, "", [], root=True) or _fill_stored(kind.tree, document):
-            return False
-        if len(self._normalized_values) >= NORMALIZED_CACHE_SIZE:
-            self._normalized_values.clear()
-        self._normalized_values.add(value)
-        return True
-
-    async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Convert stored documents to this version, then prune and default them. Raises ApiError."""
-        kind = self._kind()
-        served = await self._to_version(documents, kind.api_version)
-        for document in served:
-            kind.tree.prune(document, "", [], root=True)
-            _fill_stored(kind.tree, document)
-        return served
-
-    async def to_storage(self, document: Document) -> Document:
-        """Convert a document of this version to the storage version. Raises ApiError."""
-        (stored,) = await self._to_version([document], self._stored_version)
-        return stored
-
-    async def _to_version(self, documents: list[Document], api_version: str) -> list[Document]:
-        if self._convert is None:
-            for document in documents:
-                document["apiVersion"] = api_version
-            return documents
-        to_convert = [index for index, document in enumerate(documents) if document.get("apiVersion") != api_version]
-        if to_convert:
-            converted = await self._convert([documents[index] for index in to_convert], api_version)
-            for index, document in zip(to_convert, converted, strict=True):
-                documents[index] = document
-        return documents
-
-
-def _fill_stored(tree: StructuralSchema, document: Document) -> bool:
-    """Fill in defaults. An object that a later schema's defaults would make too large is served without them."""
-    try:
-        return tree.fill(document)
-    except ApiError:
-        return False
-
-
 def kinds_of(crd: Mapping[str, Any], convert: Converter | None = None) -> list[CustomKind]:
     """Return the kinds that an accepted definition serves, the preferred version first."""
     spec, names = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or crd["spec"]["names"]
     storage = next(version for version in spec["versions"] if version["storage"])
-    hub = _kind(spec, names, storage, None, convert)
+    versions = {f"{spec['group']}/{version['name']}": version for version in spec["versions"]}
+
+    @cache
+    def schema_of(api_version: str) -> StructuralSchema:
+        return StructuralSchema.of(value_at(versions, (api_version, "schema", "openAPIV3Schema")) or {})
+
+    hub = _kind(spec, names, storage, None, schema_of, convert)
     kinds = [
-        hub if version is storage else _kind(spec, names, version, hub, convert)
+        hub if version is storage else _kind(spec, names, version, hub, schema_of, convert)
         for version in spec["versions"]
         if version["served"]
     ]
@@ -195,18 +127,17 @@ def _kind(
     names: Mapping[str, Any],
     version: Mapping[str, Any],
     hub: CustomKind | None,
+    schema_of: SchemaOf,
     convert: Converter | None,
 ) -> CustomKind:
     """Build the kind for one version of a CRD. `hub` is the storage version's kind, or None for that version itself."""
-    tree = StructuralSchema.of((version.get("schema") or {}).get("openAPIV3Schema") or {})
+    api_version = f"{spec['group']}/{version['name']}"
+    tree = schema_of(api_version)
     subresources = version.get("subresources") or {}
-    has_status, scale = "status" in subresources, subresources.get("scale")
+    scale_paths = _scale_paths(subresources["scale"]) if subresources.get("scale") is not None else None
     columns, row = table_of(version)
-    check = _validator(tree)
-    storage_version = next(v["name"] for v in spec["versions"] if v["storage"])
-    kind_ref: list[CustomKind] = []  # filled below, because the kind and its conversion refer to each other
-    conversion = CustomConversion(lambda: kind_ref[0], f"{spec['group']}/{storage_version}", convert)
-    kind = CustomKind(
+    validator = ObjectValidator(tree, scale_paths)
+    return CustomKind(
         group=spec["group"],
         version=version["name"],
         kind=names["kind"],
@@ -217,9 +148,9 @@ def _kind(
         namespaced=spec["scope"] == "Namespaced",
         subresources=tuple(name for name in ("status", "scale") if name in subresources),
         name_format=formats.dns_subdomain,
-        validate=lambda document, errors: check(document, None, errors),
-        validate_update=check,
-        validate_status=check,
+        validate=validator.create,
+        validate_update=validator.update,
+        validate_status=validator.update_status,
         columns=columns,
         row=row,
         selectable={field["jsonPath"].removeprefix("."): "" for field in version.get("selectableFields") or ()},
@@ -228,23 +159,23 @@ def _kind(
         unconditional_update=False,
         status_metadata=(),
         hub=hub,
-        conversion=conversion,
-        status_is_data=not has_status,
+        conversion=CustomConversion(api_version, api_version if hub is None else hub.api_version, schema_of, convert),
+        status_is_data="status" not in subresources,
         ratchets=True,
         strategic=False,
-        scale_paths=ScalePaths()
-        if scale is None
-        else ScalePaths(
-            tuple(scale["specReplicasPath"].split(".")[1:]),
-            tuple(scale["statusReplicasPath"].split(".")[1:]),
-            tuple(scale["labelSelectorPath"].split(".")[1:]) if scale.get("labelSelectorPath") else None,
-        ),
+        scale_paths=scale_paths or ScalePaths(),
         deprecation=_deprecation(spec, names, version),
         openapi=tree.raw,
         tree=tree,
     )
-    kind_ref.append(kind)
-    return kind
+
+
+def _scale_paths(scale: Mapping[str, Any]) -> ScalePaths:
+    return ScalePaths(
+        tuple(scale["specReplicasPath"].split(".")[1:]),
+        tuple(scale["statusReplicasPath"].split(".")[1:]),
+        tuple(scale["labelSelectorPath"].split(".")[1:]) if scale.get("labelSelectorPath") else None,
+    )
 
 
 def _deprecation(spec: Mapping[str, Any], names: Mapping[str, Any], version: Mapping[str, Any]) -> str:
@@ -252,19 +183,3 @@ def _deprecation(spec: Mapping[str, Any], names: Mapping[str, Any], version: Map
         return ""
     message = version.get("deprecationWarning")
     return str(message) if message else f"{spec['group']}/{version['name']} {names['kind']} is deprecated"
-
-
-def _validator(tree: StructuralSchema) -> Callable[[Document, Document | None, ErrorList], None]:
-    compiled = cache(lambda: compile_rules(tree, "", ErrorList()))  # at the first write: most versions never get one
-
-    def check(document: Document, old: Document | None, errors: ErrorList) -> None:
-        old_argument = () if old is None else (old,)
-        validate(tree, document, "", errors, *old_argument)
-        if (rules := compiled()) is None:
-            return
-        if any(cause.reason in BLOCKING_ERROR_TYPES for cause in errors.causes):
-            errors.invalid(NO_FIELD, None, RULES_SKIPPED_MESSAGE)
-        else:
-            rules.check(document, errors, *old_argument)
-
-    return check

@@ -98,9 +98,9 @@ class Rules:
     items: Rules | None = None
     extra: Rules | None = None  # the rules under additionalProperties
 
-    def check(self, value: Any, errors: ErrorList, old: Any = _ABSENT) -> None:
+    def check(self, value: Any, errors: ErrorList, old: Any = _ABSENT, *, path: str = "") -> None:
         """Run the rules on an object that matches its schema. On an update, `old` is the stored object."""
-        self.run_all(value, old, "", errors, [OBJECT_BUDGET])
+        self.run_all(value, old, path, errors, [OBJECT_BUDGET])
 
     def run_all(self, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]) -> bool:
         """Run the rules on the value at a path; return whether there is budget for more."""
@@ -120,6 +120,8 @@ class Rules:
                     return False
         elif isinstance(value, list) and self.items is not None:
             keys = self.schema.list_keys if self.schema.list_type == "map" else ()
+            if not keys and old is not _ABSENT and equal(value, old):
+                return True  # the items have no old values, so they are ratcheted with their list
             old_by_key = (
                 {list_map_key(member, keys): member for member in old} if keys and isinstance(old, list) else {}
             )

@@ -21,6 +21,7 @@ _UNSUPPORTED: Final = ("id", "additionalItems", "patternProperties", "definition
 _EXTENSION: Final = "x-kubernetes-"
 _INT_OR_STRING: Final = [{"type": "integer"}, {"type": "string"}]  # an anyOf that may name types
 _FORBIDDEN_AT_ROOT_WITH_STATUS: Final = (*_JUNCTORS, "not", "enum", "default", "x-kubernetes-embedded-resource")
+_NOT_WITH_STATUS: Final = "is not allowed at the root of the schema if the status subresource is enabled"
 _NOT_IN_JUNCTORS: Final = {  # each forbidden keyword, and the wording of its error message
     "type": "empty",
     "default": "undefined",
@@ -51,8 +52,11 @@ def structural_problems(raw: Any, path: str, errors: ErrorList, *, has_status: b
         errors.forbidden(f"{path}.additionalProperties", "must not be used at the root")
     forbidden = [name for name in _FORBIDDEN_AT_ROOT_WITH_STATUS if raw.get(name)] if has_status else ()
     if forbidden:
-        detail = f"{forbidden[0]} is not allowed at the root of the schema if the status subresource is enabled"
-        errors.invalid(path, ", ".join(forbidden), detail)
+        errors.invalid(path, ", ".join(forbidden), f"{forbidden[0]} {_NOT_WITH_STATUS}")
+    for name in ("minProperties", "maxProperties", "x-kubernetes-map-type"):
+        if has_status and name in raw:
+            with errors.stricter():
+                errors.invalid(path, name, f"{name} {_NOT_WITH_STATUS}")
     _validate_node(raw, path, errors, 0, "at the root")
     for child_path, child in _subschemas(raw, path):  # Kubernetes requires this only at the root
         _require_declared(child, child_path, errors, raw, path)

@@ -16,6 +16,7 @@ from control.registry import metadata
 from control.registry.custom.embedded import metadata_problem
 from control.registry.custom.keywords import check
 from control.registry.custom.schema import StructuralSchema
+from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList, at
 
 ABSENT: Final = object()  # there is no old value to compare with
@@ -35,6 +36,7 @@ def validate(schema: StructuralSchema, value: Any, path: str, errors: ErrorList,
                 validate(child, item, at(path, name), errors, old_fields.get(name, ABSENT))
         if schema.embedded:
             _validate_embedded(value, path, errors)
+            _validate_embedded_names(value, old_fields, path, errors)
     elif isinstance(value, list) and schema.items is not None:
         _validate_unique(schema, value, path, errors)
         find_old = _old_item_finder(schema, old)
@@ -105,3 +107,26 @@ def _validate_embedded(value: dict[str, Any], path: str, errors: ErrorList) -> N
         errors.format(f"{meta_path}.name", meta["name"], names.path_segment(meta["name"]))
     metadata.validate_labels(meta.get("labels") or {}, f"{meta_path}.labels", errors)
     metadata.validate_annotations(meta.get("annotations") or {}, f"{meta_path}.annotations", errors)
+
+
+def _validate_embedded_names(value: dict[str, Any], old: dict[str, Any], path: str, errors: ErrorList) -> None:
+    """Check the format of an embedded resource's apiVersion, kind and namespace, unless they are unchanged."""
+    checks = {
+        ("apiVersion",): _api_version_problem,
+        ("kind",): _kind_problem,
+        ("metadata", "namespace"): names.dns_label,
+    }
+    with errors.stricter():
+        for field, problem_of in checks.items():
+            text = value_at(value, field)
+            if text and isinstance(text, str) and text != value_at(old, field):
+                errors.format(at(path, ".".join(field)), text, problem_of(text))
+
+
+def _api_version_problem(api_version: str) -> str | None:
+    return f"unexpected GroupVersion string: {api_version}" if api_version.count("/") > 1 else None
+
+
+def _kind_problem(kind: str) -> str | None:
+    problem = names.dns_1035_label(kind.lower())
+    return problem and f"may have mixed case, but should otherwise match: {problem}"

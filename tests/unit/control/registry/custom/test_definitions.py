@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from control.registry import IGNORE, STRICT, Context, prepare_create
+from control.registry import IGNORE, STRICT, Context, prepare_create, prepare_update
 from control.registry.custom.definitions import DEFINITIONS
 from control.registry.custom.kinds import CustomKind, kinds_of
 from steersman.errors import ApiError
@@ -18,7 +18,7 @@ CONTEXT = Context(NOW, "uid", "abcde")
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True}
 
 
-def define(spec: dict[str, Any], *paths: str) -> tuple[CustomKind, list[str]]:
+def define(spec: dict[str, Any], *paths: str, **more: Any) -> tuple[CustomKind, list[str]]:
     """Create a definition with a column for each path. Return its kind and the warnings."""
     version = {
         "name": "v1",
@@ -26,6 +26,7 @@ def define(spec: dict[str, Any], *paths: str) -> tuple[CustomKind, list[str]]:
         "storage": True,
         "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}},
         "additionalPrinterColumns": [{"name": path, "type": "string", "jsonPath": path} for path in paths],
+        **more,
     }
     names = {"plural": "boxes", "kind": "Box"}
     body = {
@@ -81,3 +82,87 @@ def test_cel_errors_write_the_keys_of_maps_in_brackets() -> None:
     with pytest.raises(ApiError) as refused:
         create(kind, {"limits": {"cpu": {"max": "1"}}})
     assert [cause.field for cause in refused.value.causes] == ["spec.limits[a.b].max", "spec.limits[cpu].max"]
+
+
+def update(kind: CustomKind, old: Any, new: Any, subresource: str = "") -> Any:
+    """Update an object with the fields `old`, which need not be valid, to the fields `new`."""
+    head = {"apiVersion": "x.test/v1", "kind": "Box", "metadata": {"name": "a", "resourceVersion": "1"}}
+    document, _ = kind.decode(json.dumps(head | new).encode(), IGNORE)
+    prepare_update(kind, document, head | old, CONTEXT, subresource)
+    return document
+
+
+def with_status(**root: Any) -> CustomKind:
+    anything = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    schema = {"type": "object", "properties": {"spec": anything, "status": anything}, **root}
+    scale = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
+    return define({}, schema={"openAPIV3Schema": schema}, subresources={"status": {}, "scale": scale})[0]
+
+
+def test_a_default_must_pass_the_rules_below_it() -> None:
+    values = {"type": "integer", "x-kubernetes-validations": [{"rule": "self > 1"}]}
+    with pytest.raises(ApiError, match=r"default\[a\]: .*failed rule: self > 1"):
+        define({"type": "object", "additionalProperties": values, "default": {"a": 1}})
+
+
+def test_a_default_must_be_valid_without_the_defaults_of_its_fields() -> None:
+    name = {"type": "string", "default": "a"}
+    with pytest.raises(ApiError, match=r"default\.name: Required value"):
+        define({"type": "object", "required": ["name"], "properties": {"name": name}, "default": {}})
+
+
+def test_the_default_of_map_values_is_not_validated() -> None:
+    kind, _ = define({"type": "object", "additionalProperties": {"type": "string", "maxLength": 1, "default": "long"}})
+    assert create(kind, {"a": "b"}) == {"a": "b"}
+
+
+def test_a_deprecation_warning_is_short() -> None:
+    with pytest.raises(ApiError, match="must be <= 256 characters long"):
+        define({"type": "object"}, deprecated=True, deprecationWarning="a" * 257)
+
+
+def test_the_root_cannot_limit_its_properties_if_it_has_a_status() -> None:
+    with pytest.raises(ApiError, match="maxProperties is not allowed at the root"):
+        with_status(maxProperties=5)
+
+
+@pytest.mark.parametrize("replicas", [-1, "2", 1 << 31])
+def test_replicas_must_fit_into_a_scale(replicas: Any) -> None:
+    with pytest.raises(ApiError, match=r"\.spec\.replicas: Invalid value"):
+        create(with_status(), {"replicas": replicas})
+
+
+def test_stored_replicas_that_fit_no_scale_do_not_block_an_update() -> None:
+    spec = {"replicas": -1, "a": 1}
+    assert update(with_status(), {"spec": {"replicas": -1}}, {"spec": spec})["spec"] == spec
+
+
+def test_a_status_update_without_a_status_removes_it() -> None:
+    assert "status" not in update(with_status(), {"status": {"a": 1}}, {}, "status")
+
+
+def test_a_status_update_does_not_need_the_required_spec() -> None:
+    assert update(with_status(required=["spec"]), {}, {"status": {"a": 1}}, "status")["status"] == {"a": 1}
+
+
+def test_a_set_that_has_duplicates_can_be_changed() -> None:
+    kind, _ = define({"type": "array", "items": {"type": "integer"}, "x-kubernetes-list-type": "set"})
+    assert update(kind, {"spec": [1, 1]}, {"spec": [1, 1, 2]})["spec"] == [1, 1, 2]
+    with pytest.raises(ApiError, match="Duplicate value"):
+        update(kind, {"spec": [1]}, {"spec": [1, 1]})
+
+
+@pytest.mark.parametrize("field", [{"apiVersion": "a/b/c"}, {"kind": "a.b"}, {"metadata": {"namespace": "A"}}])
+def test_the_names_of_an_embedded_resource_are_validated_when_they_change(field: Any) -> None:
+    kind, _ = define(EMBEDDED)
+    embedded = {"apiVersion": "v1", "kind": "Pod", **field}
+    with pytest.raises(ApiError, match="Invalid value"):
+        create(kind, embedded)
+    assert update(kind, {"spec": embedded}, {"spec": {**embedded, "a": 1}})["spec"]["a"] == 1
+
+
+def test_rules_in_an_unchanged_list_do_not_block_an_update() -> None:
+    items = {"type": "integer", "x-kubernetes-validations": [{"rule": "self > 1"}]}
+    fields = {"list": {"type": "array", "items": items}, "a": {"type": "integer"}}
+    kind, _ = define({"type": "object", "properties": fields})
+    assert update(kind, {"spec": {"list": [1]}}, {"spec": {"list": [1], "a": 1}})["spec"]["a"] == 1
