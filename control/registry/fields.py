@@ -6,6 +6,7 @@ Every kind supports metadata.name and metadata.namespace. `Resource.selectable` 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from control.registry.resources import Resource
@@ -16,7 +17,21 @@ from steersman.selectors import Selector, parse_fields
 _SOURCE_PATHS: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("Event", "source"): ("source", "component"),
     ("Job", "status.successful"): ("status", "succeeded"),
+    ("Pod", "status.podIPs"): ("status", "podIPs", ""),  # Kubernetes accepts this field, and never gives it a value
 }
+_ALIASES: Final = {("pods", "spec.host"): "spec.nodeName"}
+# Fields that Kubernetes refuses in a selector.
+_EXTENSIONS: Final = frozenset(
+    (
+        ("certificatesigningrequests.certificates.k8s.io", "metadata.namespace"),
+        ("clustertrustbundles.certificates.k8s.io", "metadata.namespace"),
+        ("namespaces", "metadata.namespace"),
+        ("nodes", "metadata.namespace"),
+        ("replicasets.apps", "status.replicas"),
+        ("resourceslices.resource.k8s.io", "metadata.namespace"),
+        ("volumeattachments.storage.k8s.io", "spec.nodeName"),
+    )
+)
 _FALLBACK_FIELDS: Final[Mapping[tuple[str, str], str]] = {  # read when the value is empty
     ("Event", "source"): "reportingComponent",
 }
@@ -33,12 +48,26 @@ def parse(resource: Resource, text: str) -> Selector:
     except ValueError as error:
         raise bad_request(str(error)) from None
     supported = ("metadata.name", "metadata.namespace", *resource.selectable)
-    for requirement in selector.requirements:
+    requirements = tuple(
+        replace(requirement, key=_ALIASES.get((resource.qualified, requirement.key), requirement.key))
+        for requirement in selector.requirements
+    )
+    for requirement in requirements:
         if requirement.key not in supported:
             raise bad_request(
                 f"field label not supported: {requirement.key}: {resource.plural} can be selected by {', '.join(supported)}"
+                + (", without spaces" if " " in requirement.key else "")
             )
-    return selector
+    return Selector(requirements)
+
+
+def warnings(resource: Resource, selector: Selector) -> list[str]:
+    """Return a warning for each field of a selector that Kubernetes would refuse."""
+    return [
+        f"Kubernetes cannot select {resource.plural} by {requirement.key}, and refuses this field selector"
+        for requirement in selector.requirements
+        if (resource.qualified, requirement.key) in _EXTENSIONS
+    ]
 
 
 def extract(resource: Resource, document: Mapping[str, Any]) -> dict[str, str]:

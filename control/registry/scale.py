@@ -68,6 +68,14 @@ def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
     }
 
 
+def scale_warnings(resource: Resource, document: Mapping[str, Any]) -> list[str]:
+    """Return a warning if an object has no replica count for its Scale."""
+    if value_at(document, resource.scale_paths.spec) is not None:
+        return []
+    path = ".".join(resource.scale_paths.spec)
+    return [f"{path} is not set, so the scale has 0 replicas. Kubernetes refuses this request: set the field"]
+
+
 def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[str, Any]) -> Document:
     """Return a copy of the object with the Scale's replica count, ready for `prepare_update`.
 

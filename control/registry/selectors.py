@@ -41,9 +41,10 @@ def validate_selector(selector: Mapping[str, Any], path: str, errors: ErrorList)
 
 
 def parsed(selector: Mapping[str, Any] | None) -> Selector:
-    """Convert a LabelSelector document to a `Selector`. None matches nothing.
+    """Convert a LabelSelector document to a `Selector`, sorted by key as Kubernetes prints it. None matches nothing.
 
     Raises:
         ValueError: an operator is unknown.
     """
-    return from_label_selector(None if selector is None else msgspec.convert(selector, LabelSelector))
+    unsorted = from_label_selector(None if selector is None else msgspec.convert(selector, LabelSelector))
+    return Selector(tuple(sorted(unsorted.requirements, key=lambda requirement: requirement.key)))

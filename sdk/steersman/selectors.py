@@ -83,6 +83,7 @@ NOTHING = Selector((Requirement("", IN),))
 
 _REQUIREMENT_LIMIT = 1000  # terms in a selector string; each is checked against every object of a list
 _TOKEN = re.compile(r"\s*(==|!=|=|!|,|\(|\)|>|<|[^\s,()=!<>]+)")
+_ESCAPE = re.compile(r"\\([\\,=])")
 _LABEL_VALUE = re.compile(r"(?:[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _LABEL_NAME = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _PREFIX = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*")
@@ -168,6 +169,10 @@ class _Parser:
         if operator in ("=", "==", "!=", ">", "<"):
             self.next()
             value = "" if self.peek() in ("", ",") else self.value()
+            if operator in (GREATER, LESS) and not (value.isdigit() and int(value) < 1 << 63):
+                raise ValueError(
+                    f"unable to parse selector {self.text!r}: the value after {operator} must be an integer"
+                )
             return Requirement(key, EQUALS if operator == "==" else operator, frozenset((value,)))
         if operator in (IN, NOT_IN):
             self.next()
@@ -187,12 +192,13 @@ class _Parser:
             self.at -= 1
             raise self.fail("'('")
         values = []
-        while self.peek() != ")":
-            values.append("" if self.peek() == "," else self.value())
-            if self.peek() == ",":
-                self.next()
-            elif self.peek() != ")":
+        while True:
+            values.append("" if self.peek() in (",", ")") else self.value())
+            if self.peek() == ")":
+                break
+            if self.peek() != ",":
                 raise self.fail("',' or ')'")
+            self.next()
         self.next()
         return frozenset(values)
 
@@ -243,11 +249,13 @@ def parse_fields(text: str) -> Selector:
         ValueError: with the term that is wrong.
     """
     terms = []
-    for term in filter(None, map(str.strip, re.findall(r"(?:\\.?|[^,\\]+)+", text))):
+    for term in re.findall(r"(?:\\.?|[^,\\]+)+", text):
         match re.split(r"(!=|==|=)", term, maxsplit=1):
             case key, operator, escaped:
-                value = re.sub(r"\\([\\,=])", r"\1", escaped.strip())
-                terms.append(Requirement(key.strip(), NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value,))))
+                if {"\\", "="} & set(_ESCAPE.sub("", escaped)):
+                    raise ValueError(f"invalid field selector {text!r}: put a backslash before = and \\ in {escaped!r}")
+                value = _ESCAPE.sub(r"\1", escaped)
+                terms.append(Requirement(key, NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value,))))
             case _:
                 raise ValueError(
                     f"invalid field selector {text!r}: {term!r} is not path=value, path==value or path!=value"

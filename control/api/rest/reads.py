@@ -32,7 +32,8 @@ from control.api.rest.responses import Response
 from control.api.rest.serialized import SerializedObjects
 from control.api.selection import Selection
 from control.config import sizing
-from control.registry import Resource
+from control.registry import Resource, fields
+from control.registry.scale import scale_warnings
 from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError
 from steersman.errors import bad_request
@@ -56,13 +57,15 @@ class ReadHandlers:
     async def get(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """Get one object."""
         resource, subresource = target.resource, target.subresource
+        warnings: Sequence[str] = ()
         if resource.virtual:
             document = await self._reads.virtual_get(resource, target.namespace, target.name, target.caller)
             value = msgspec.json.encode(document)
         elif subresource == "scale":
             kv = await self._reads.find(resource, target.namespace, target.name, target.caller, subresource=subresource)
-            scale = registry.to_scale(resource, registry.decode_stored(kv.value))
-            resource, value = registry.SCALES, msgspec.json.encode(scale)
+            scaled = registry.decode_stored(kv.value)
+            warnings = scale_warnings(resource, scaled)
+            resource, value = registry.SCALES, msgspec.json.encode(registry.to_scale(resource, scaled))
         else:
             stale_ok = query.get("resourceVersion") == "0"
             kv = await self._reads.find(
@@ -73,7 +76,7 @@ class ReadHandlers:
             value = self.serialized.whole(resource, value, cache=True)
         else:
             value = self.represent_one(resource, value, representation, query)
-        return responses.of_bytes(request, query, value, representation)
+        return responses.of_bytes(request, query, value, representation, warnings=warnings)
 
     async def list(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """List objects at one revision."""
@@ -92,7 +95,8 @@ class ReadHandlers:
 
         def response() -> Response:
             body = self.represent_list(resource, listing, values, representation, query)
-            return responses.of_bytes(request, query, body, representation)
+            warnings = fields.warnings(resource, selection.fields)
+            return responses.of_bytes(request, query, body, representation, warnings=warnings)
 
         joined_only = representation.kind is WHOLE and representation.media == JSON_TYPE
         if values and not self.serialized.is_ready(resource, values[-1]):

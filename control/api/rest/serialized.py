@@ -9,7 +9,9 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from control.registry import Resource
+import msgspec
+
+from control.registry import SCALES, Resource
 
 PRUNE_BYTES: Final = 1 << 20  # the cache is pruned at this size, plus twice its size after the last pruning
 
@@ -30,6 +32,8 @@ class SerializedObjects:
         serializer = resource.serializer
         if serializer is None:
             return stored
+        if resource is SCALES:
+            return serializer.whole(serializer.item(_without_empty_fields(stored)))
         if cache:
             return serializer.whole(self.items(resource, (stored,))[0])
         return serializer.whole(self._items.get(stored) or serializer.item(stored))
@@ -72,3 +76,13 @@ class SerializedObjects:
             self._items[stored] = item
             self._size += size
         return item
+
+
+def _without_empty_fields(value: bytes) -> bytes:
+    """Omit the empty fields of a Scale, as Kubernetes does. Clients of the gRPC API expect them."""
+    scale = msgspec.json.decode(value)
+    if not scale["spec"].get("replicas"):
+        scale["spec"].pop("replicas", None)
+    if not scale["status"].get("selector"):
+        scale["status"].pop("selector", None)
+    return msgspec.json.encode(scale)

@@ -241,8 +241,8 @@ DEPLOYMENTS = Resource(
     columns=(
         NAME,
         Column("Ready", description="Ready pods out of the desired number"),
-        Column("Up-to-date", "integer", "Number of pods with the latest template"),
-        Column("Available", "integer", "Number of pods that have been ready for minReadySeconds"),
+        Column("Up-to-date", "string", "Number of pods with the latest template"),
+        Column("Available", "string", "Number of pods that have been ready for minReadySeconds"),
         AGE,
         *TEMPLATE_COLUMNS,
     ),

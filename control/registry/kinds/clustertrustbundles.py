@@ -9,9 +9,9 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.certificates import GROUP, validate_signer
-from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.core import NAME
 from control.registry.resources import Column, Resource, immutable
-from control.registry.tables import created
+from control.registry.tables import NONE
 from steersman.document import Document
 
 BUNDLE_LIMIT: Final = 1 << 20  # bytes
@@ -70,8 +70,8 @@ def _validate_bundle(text: str, errors: ErrorList) -> None:
         errors.invalid(path, "<value omitted>", "at least one trust anchor must be provided")
 
 
-def _row(document: Document, now: dt.datetime) -> list[Any]:
-    return [document["metadata"]["name"], document["spec"].get("signerName", ""), created(document, now)]
+def _row(document: Document, _now: dt.datetime) -> list[Any]:
+    return [document["metadata"]["name"], document["spec"].get("signerName") or NONE]
 
 
 TRUST_BUNDLES = Resource(
@@ -84,7 +84,7 @@ TRUST_BUNDLES = Resource(
     default=_default,
     validate=_validate,
     validate_update=immutable("spec.signerName"),
-    columns=(NAME, Column("SignerName", description="The signer that the bundle belongs to"), AGE),
+    columns=(NAME, Column("SignerName", description="The signer that the bundle belongs to")),
     row=_row,
     selectable={"spec.signerName": ""},
     unconditional_update=False,

@@ -146,6 +146,7 @@ def _node_row(document: Document, now: dt.datetime) -> list[Any]:
     if labels.get("kubernetes.io/role"):
         roles.add(labels["kubernetes.io/role"])
     info = status.get("nodeInfo", {})
+    kernel = info.get("kernelVersion") or UNKNOWN
     addresses: dict[str, str] = {}
     for address in status.get("addresses", ()):
         addresses.setdefault(address.get("type", ""), address.get("address", ""))
@@ -158,7 +159,7 @@ def _node_row(document: Document, now: dt.datetime) -> list[Any]:
         addresses.get("InternalIP", NONE),
         addresses.get("ExternalIP", NONE),
         info.get("osImage") or UNKNOWN,
-        info.get("kernelVersion") or UNKNOWN,
+        f"{kernel} ({info['architecture']})" if info.get("architecture") else kernel,
         info.get("containerRuntimeVersion") or UNKNOWN,
     ]
 
@@ -240,6 +241,7 @@ PODS = Resource(
         "spec.hostNetwork": "false",
         "status.phase": "",
         "status.podIP": "",
+        "status.podIPs": "",
         "status.nominatedNodeName": "",
     },
     has_generation=True,
@@ -313,7 +315,7 @@ CONFIG_MAPS = Resource(
     short_names=("cm",),
     validate=_validate_config_map,
     validate_update=_validate_immutable,
-    columns=(NAME, Column("Data", "integer", "Number of entries"), AGE),
+    columns=(NAME, Column("Data", "string", "Number of entries"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         len(document.get("data", {})) + len(document.get("binaryData", {})),
@@ -377,7 +379,7 @@ SECRETS = Resource(
     columns=(
         NAME,
         Column("Type", description="Type of the secret"),
-        Column("Data", "integer", "Number of entries"),
+        Column("Data", "string", "Number of entries"),
         AGE,
     ),
     row=lambda document, now: [

@@ -162,17 +162,13 @@ CSI_CAPACITIES = Resource(
     validate_update=immutable("nodeTopology", "storageClassName"),
     columns=(
         NAME,
-        Column("StorageClass", description="The StorageClass that the capacity applies to"),
-        Column("MaximumVolumeSize", description="The largest volume that can be created"),
+        Column("StorageClassName", description="The StorageClass that the capacity applies to"),
         Column("Capacity", description="Available capacity"),
-        AGE,
     ),
-    row=lambda document, now: [
+    row=lambda document, _now: [
         document["metadata"]["name"],
         document.get("storageClassName", ""),
-        str(document.get("maximumVolumeSize", UNSET)),
         str(document.get("capacity", UNSET)),
-        created(document, now),
     ],
     unconditional_update=False,
 )
@@ -211,7 +207,7 @@ VOLUME_ATTACHMENTS = Resource(
     initial_status=lambda _: {"attached": False},
     columns=(
         NAME,
-        Column("Attacher", description="The driver that attaches the volume"),
+        Column("Attacher", description="The driver that attaches the volume", format="name"),
         Column("PV", description="The PersistentVolume to attach"),
         Column("Node", description="The node that the volume is attached to"),
         Column("Attached", "boolean", "Whether the volume is attached"),

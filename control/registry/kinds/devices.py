@@ -17,7 +17,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, immutable
-from control.registry.tables import created
+from control.registry.tables import age, created
 from steersman.document import Document
 
 GROUP: Final = "resource.k8s.io"
@@ -273,7 +273,7 @@ RESOURCE_SLICES = Resource(
         document["spec"]["pool"]["name"],
         created(document, now),
     ],
-    selectable={"spec.nodeName": "", "spec.driver": ""},
+    selectable={"spec.nodeName": "", "spec.driver": "", "spec.pool.name": ""},
     has_generation=True,
 )
 
@@ -291,6 +291,18 @@ def _validate_rule(document: Document, errors: ErrorList) -> None:
         errors.format("spec.deviceSelector.driver", driver, formats.driver_name(driver))
 
 
+def _rule_row(document: Document, now: dt.datetime) -> list[Any]:
+    taint = document["spec"]["taint"]
+    return [
+        document["metadata"]["name"],
+        taint.get("key", ""),
+        taint.get("value", ""),
+        taint.get("effect", ""),
+        age(taint["timeAdded"], now) if taint.get("timeAdded") else "",
+        created(document, now),
+    ]
+
+
 DEVICE_TAINT_RULES = Resource(
     group=GROUP,
     version="v1",
@@ -300,8 +312,15 @@ DEVICE_TAINT_RULES = Resource(
     subresources=("status",),
     default=_default_rule,
     validate=_validate_rule,
-    columns=(NAME, AGE),
-    row=lambda document, now: [document["metadata"]["name"], created(document, now)],
+    columns=(
+        NAME,
+        Column("Key", description="The key of the taint"),
+        Column("Value", description="The value of the taint"),
+        Column("Effect", description="The effect of the taint"),
+        Column("TimeAdded", description="Time since the taint was added"),
+        AGE,
+    ),
+    row=_rule_row,
     has_generation=True,
     status_metadata=(),
 )

@@ -69,7 +69,7 @@ def _address_problem(address: str, address_type: str) -> str | None:
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:
-    ports = [str(port.get("port", "*")) for port in document.get("ports") or ()]
+    ports = [str(port.get("port", port.get("name", "*"))) for port in document.get("ports") or ()]
     addresses = [address for endpoint in document.get("endpoints") or () for address in endpoint["addresses"]]
     return [
         document["metadata"]["name"],

@@ -92,7 +92,7 @@ EVENTS = Resource(
         Column("Source", priority=1, description="The component that reported the event"),
         Column("Message", description="Description of the event"),
         Column("First Seen", priority=1, description="Time since the event first occurred"),
-        Column("Count", "integer", "Number of occurrences", 1),
+        Column("Count", "string", "Number of occurrences", 1),
         Column("Name", priority=1, format="name", description="Name of the object"),
     ),
     row=_event_row,

@@ -109,7 +109,7 @@ FLOW_SCHEMAS = Resource(
     columns=(
         NAME,
         Column("PriorityLevel", description="The priority level for matching requests"),
-        Column("MatchingPrecedence", "integer", "Among matching FlowSchemas, the lowest value wins"),
+        Column("MatchingPrecedence", "string", "Among matching FlowSchemas, the lowest value wins"),
         Column("DistinguisherMethod", description="How requests are divided into flows"),
         AGE,
         Column("MissingPL", description="Whether the referenced priority level is missing"),

@@ -268,7 +268,7 @@ def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
         document["metadata"]["name"],
         _phase(document),
         spec.get("volumeName", ""),
-        status.get("capacity", {}).get("storage", "") if bound else "",
+        status.get("capacity", {}).get("storage", "0") if bound else "",
         modes_text(status.get("accessModes", ())) if bound else "",
         class_of(document),
         spec.get("volumeAttributesClassName") or UNSET,

@@ -148,7 +148,7 @@ def _quota_row(document: Document, now: dt.datetime) -> list[Any]:
     hard, used = status.get("hard", {}), status.get("used", {})
     amounts: dict[bool, list[str]] = {False: [], True: []}  # the cells of the Request (False) and Limit (True) columns
     for name in sorted(hard):
-        amounts[name.startswith("limits")].append(f"{name}: {used.get(name, '0')}/{hard[name]}")
+        amounts[name.startswith("limits.")].append(f"{name}: {used.get(name, '0')}/{hard[name]}")
     return [document["metadata"]["name"], ", ".join(amounts[False]), ", ".join(amounts[True]), created(document, now)]
 
 

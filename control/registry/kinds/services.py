@@ -314,7 +314,7 @@ def external_text(document: Mapping[str, Any]) -> str:
             return str(spec.get("externalName", NONE))
         case "LoadBalancer":
             ingress = document.get("status", {}).get("loadBalancer", {}).get("ingress", ())
-            addresses = [entry.get("ip") or entry.get("hostname", "") for entry in ingress]
+            addresses = sorted({entry.get("ip") or entry.get("hostname", "") for entry in ingress} - {""})
             return ",".join([*addresses, *spec.get("externalIPs", ())]) or "<pending>"
     return ",".join(spec.get("externalIPs", ())) or NONE
 

@@ -332,7 +332,7 @@ CONTROLLER_REVISIONS = Resource(
     columns=(
         NAME,
         Column("Controller", description="The controller that owns the revision"),
-        Column("Revision", "integer", "Revision number"),
+        Column("Revision", "string", "Revision number"),
         AGE,
     ),
     row=_revision_row,

@@ -98,7 +98,7 @@ STORAGE_CLASSES = Resource(
         Column("Provisioner", description="The provisioner that creates the volumes"),
         Column("ReclaimPolicy", description="What happens to a volume when its claim is deleted"),
         Column("VolumeBindingMode", description="When volumes are provisioned and bound"),
-        Column("AllowVolumeExpansion", "boolean", "Whether volumes can be expanded"),
+        Column("AllowVolumeExpansion", "string", "Whether volumes can be expanded"),
         AGE,
     ),
     row=lambda document, now: [

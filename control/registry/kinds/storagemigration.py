@@ -8,9 +8,8 @@ import datetime as dt
 from typing import Any
 
 from control.registry.fielderrors import ErrorList
-from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.core import NAME
 from control.registry.resources import Column, Resource, immutable
-from control.registry.tables import created
 from steersman.document import Document
 
 
@@ -23,12 +22,20 @@ def _validate(document: Document, errors: ErrorList) -> None:
         errors.required("spec.resource.resource")
 
 
-def _row(document: Document, now: dt.datetime) -> list[Any]:
+def _state(document: Document) -> str:
+    """Return the last of the conditions Running, Failed and Succeeded that is true."""
+    for condition in reversed(document.get("status", {}).get("conditions", ())):
+        if condition.get("status") == "True" and condition.get("type") in ("Running", "Failed", "Succeeded"):
+            return str(condition["type"])
+    return "Unknown"
+
+
+def _row(document: Document, _now: dt.datetime) -> list[Any]:
     resource = document["spec"]["resource"]
     return [
         document["metadata"]["name"],
         ".".join(filter(None, (resource["resource"], resource.get("group")))),
-        created(document, now),
+        _state(document),
     ]
 
 
@@ -42,7 +49,11 @@ STORAGE_VERSION_MIGRATIONS = Resource(
     default=_default,
     validate=_validate,
     validate_update=immutable("spec"),
-    columns=(NAME, Column("Resource", description="The resource to migrate"), AGE),
+    columns=(
+        NAME,
+        Column("Resource", description="The resource to migrate"),
+        Column("Status", description="The state of the migration"),
+    ),
     row=_row,
     unconditional_update=False,
     status_metadata=(),

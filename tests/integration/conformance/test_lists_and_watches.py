@@ -196,3 +196,17 @@ async def test_what_has_no_metadata_has_no_table(api: Api) -> None:
     status = await api.post(path, review, 406, Accept=TABLE)
     assert status["code"] == 406
     assert status["reason"] == "NotAcceptable"
+
+
+async def test_a_negative_limit_is_no_limit(api: Api, namespace: str) -> None:
+    path = f"/api/v1/namespaces/{namespace}/podtemplates"
+    for name in "ab":
+        await api.post(path, {"metadata": {"name": name}, "template": template()})
+    assert len((await api.get(f"{path}?limit=-1"))["items"]) == 2
+
+
+async def test_a_scale_omits_zero_replicas(api: Api, namespace: str) -> None:
+    path = f"/api/v1/namespaces/{namespace}/replicationcontrollers"
+    labelled = {**template(), "metadata": {"labels": {"a": "b"}}}
+    await api.post(path, {"metadata": {"name": "a"}, "spec": {"replicas": 0, "template": labelled}})
+    assert (await api.get(f"{path}/a/scale"))["spec"] == {}

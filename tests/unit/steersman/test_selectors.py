@@ -25,7 +25,9 @@ LABELS = {"app": "web", "tier": "front", "cores": "8", "empty": ""}
         ("cores<8", False),
         ("app>1", False),
         ("empty=", True),
-        ("empty in ()", False),
+        ("empty in ()", True),
+        ("empty in (a,)", True),
+        ("empty in (a)", False),
     ],
 )
 def test_selectors_match_as_kubernetes_defines(text: str, expected: bool) -> None:
@@ -39,6 +41,8 @@ def test_selectors_match_as_kubernetes_defines(text: str, expected: bool) -> Non
         ("=web", "a label key"),
         ("app web", "one of = =="),
         ("app in (a", "',' or '\\)'"),
+        ("a>x", "must be an integer"),
+        ("a<", "must be an integer"),
         ("a,,b", "a label key"),
         ("-bad=x", "must be 1 to 63 characters"),
         ("a=" + "x" * 64, "at most 63 characters"),
@@ -74,3 +78,13 @@ def test_field_selectors_know_equality_only() -> None:
     assert not selector.matches({"spec.nodeName": "node-1", "status.phase": "Running"})
     with pytest.raises(ValueError, match="path=value"):
         selectors.parse_fields("spec.nodeName")
+
+
+@pytest.mark.parametrize("text", ["a=b=c", r"a=b\c", "a=b\\"])
+def test_a_field_selector_must_escape_special_characters(text: str) -> None:
+    with pytest.raises(ValueError, match="put a backslash before"):
+        selectors.parse_fields(text)
+
+
+def test_a_field_selector_keeps_spaces_and_unescapes_values() -> None:
+    assert selectors.parse_fields(r" a= b\,\=\\").equalities() == {" a": " b,=\\"}

@@ -86,7 +86,7 @@ def _summarize_main(summary: Summary, status: Mapping[str, Any], sidecars: set[s
     for init in status.get("initContainerStatuses", ()):
         if init.get("name") in sidecars:
             _count_restarts(summary, init)
-    running = False
+    running, failure = False, ""
     for container in reversed(status.get("containerStatuses", ())):
         _count_restarts(summary, container)
         state = container.get("state", {})
@@ -95,11 +95,17 @@ def _summarize_main(summary: Summary, status: Mapping[str, Any], sidecars: set[s
             summary.status = waiting["reason"]
         elif terminated is not None:
             summary.status = _end(terminated)
+            if terminated.get("exitCode"):
+                failure = summary.status
         elif container.get("ready") and "running" in state:
             running = True
             summary.ready += 1
-    if summary.status == "Completed" and running:  # some containers have succeeded, and others still run
-        summary.status = "Running" if _condition(status, "Ready", "True") else "NotReady"
+    if summary.status != "Completed":
+        return
+    if running and _condition(status, "Ready", "True"):  # some containers have succeeded, and others still run
+        summary.status = "Running"
+    elif failure or running:
+        summary.status = failure or "NotReady"
 
 
 def _end(terminated: Mapping[str, Any]) -> str:

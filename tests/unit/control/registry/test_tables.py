@@ -45,6 +45,10 @@ def columns(kind: str, *, wide: bool) -> list[str]:
         ("Namespace", "NAME STATUS AGE", ""),
         ("EndpointSlice", "NAME ADDRESSTYPE PORTS ENDPOINTS AGE", ""),
         ("Lease", "NAME HOLDER AGE", ""),
+        ("CSIStorageCapacity", "NAME STORAGECLASSNAME CAPACITY", ""),
+        ("ClusterTrustBundle", "NAME SIGNERNAME", ""),
+        ("DeviceTaintRule", "NAME KEY VALUE EFFECT TIMEADDED AGE", ""),
+        ("StorageVersionMigration", "NAME RESOURCE STATUS", ""),
         ("Event", "LAST SEEN TYPE REASON OBJECT MESSAGE", None),
     ],
 )
@@ -321,3 +325,32 @@ def test_metrics_rows_add_up_containers_and_show_sizes(client: Any) -> None:
     ]
     sizes = {"capacityBytes": 3072, "usedBytes": 1024, "availableBytes": 2048, "enforced": True}
     assert cells(client, head | sizes | {"kind": "PersistentVolumeClaimMetrics"}) == ["a", "3Ki", "1Ki", "2Ki", "true"]
+
+
+def test_a_selector_is_printed_in_the_order_of_its_keys(client: Any, deployment: Any) -> None:
+    document = client.create(deployment)
+    document["spec"]["selector"] = {
+        "matchLabels": {"c": "1", "a": "1"},
+        "matchExpressions": [{"key": "b", "operator": "Exists"}],
+    }
+    assert cells(client, document)[-1] == "a=1,b,c=1"
+
+
+def test_a_failed_container_is_shown_instead_of_a_completed_one(client: Any, pod: Any) -> None:
+    document = client.create(pod)
+    ends = [{"reason": "Completed", "exitCode": 0}, {"reason": "Error", "exitCode": 1}]
+    document["status"]["containerStatuses"] = [{"state": {"terminated": end}} for end in ends]
+    assert cells(client, document)[2] == "Error"
+
+
+@pytest.mark.parametrize("text", ["spec.host=node-1", "status.podIPs="])
+def test_pods_can_be_selected_by_kubernetes_legacy_fields(text: str) -> None:
+    pods = REGISTRY.find(kind="Pod")
+    pod = {"metadata": {}, "spec": {"nodeName": "node-1"}, "status": {"podIPs": [{"ip": "10.0.0.1"}]}}
+    assert fields.parse(pods, text).matches(fields.extract(pods, pod))
+
+
+def test_a_field_that_kubernetes_cannot_select_by_gives_a_warning() -> None:
+    replica_sets = REGISTRY.find(kind="ReplicaSet")
+    (warning,) = fields.warnings(replica_sets, fields.parse(replica_sets, "metadata.name=a,status.replicas=0"))
+    assert "Kubernetes cannot select replicasets by status.replicas" in warning

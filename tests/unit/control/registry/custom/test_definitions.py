@@ -11,6 +11,7 @@ import pytest
 from control.registry import IGNORE, STRICT, Context, prepare_create, prepare_update
 from control.registry.custom.definitions import DEFINITIONS
 from control.registry.custom.kinds import CustomKind, kinds_of
+from control.registry.scale import scale_warnings
 from steersman.errors import ApiError
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
@@ -166,3 +167,8 @@ def test_rules_in_an_unchanged_list_do_not_block_an_update() -> None:
     fields = {"list": {"type": "array", "items": items}, "a": {"type": "integer"}}
     kind, _ = define({"type": "object", "properties": fields})
     assert update(kind, {"spec": {"list": [1]}}, {"spec": {"list": [1], "a": 1}})["spec"]["a"] == 1
+
+
+def test_the_scale_of_an_object_without_replicas_has_a_warning() -> None:
+    assert scale_warnings(with_status(), {"spec": {"replicas": 0}}) == []
+    assert "spec.replicas is not set" in scale_warnings(with_status(), {"spec": {}})[0]
