@@ -256,13 +256,12 @@ def _distribute(
         patch: dict[str, Any] = {}
         metadata = _metadata_patch(service, endpoint_slice)
         if name in changed:
-            metadata["annotations"] = {TRIGGER_TIME: _trigger_time(view, content, endpoint_slice.endpoints) or None}
             patch["endpoints"] = [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in content]
         if endpoint_slice.ports != group[1]:
             patch["ports"] = _port_documents(group)
-        if metadata:
-            patch["metadata"] = metadata
-        if patch:
+        if patch or metadata:
+            trigger_time = _trigger_time(view, content, endpoint_slice.endpoints)
+            patch["metadata"] = metadata | {"annotations": {TRIGGER_TIME: trigger_time or None}}
             plan.add(
                 Patch(EndpointSlice, name, patch, endpoint_slice.namespace, uid=endpoint_slice.uid),
                 f"update slice {name}",

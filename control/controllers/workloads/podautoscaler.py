@@ -63,6 +63,7 @@ class View:
         selector_problem: for a missing, invalid or ambiguous selector: the event reason, condition reason and message.
         scale_error: why the previous round could not update the target's scale.
         watches_surges: whether a CPU surge can cause an extra round.
+        target_kind: the target's kind in the served version, if that may differ from the reference's.
     """
 
     autoscaler: HorizontalPodAutoscaler
@@ -74,6 +75,7 @@ class View:
     scale_error: str = ""
     sync_s: float = SYNC_S
     watches_surges: bool = False
+    target_kind: str = ""
 
 
 def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
@@ -88,7 +90,7 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
         plan.add(RecordEvent(event_ref, WARNING, "FailedGetScale", view.problem))
         _write_status(view, _unchanged(view, Condition("AbleToScale", False, "FailedGetScale", message)), now, plan)
         return plan.result(), view.history
-    if view.selector_problem is not None:
+    if view.selector_problem is not None and not _only_needs_bounds(view):
         event, reason, message = view.selector_problem
         plan.add(RecordEvent(event_ref, WARNING, event, message))
         inactive = Condition("ScalingActive", False, reason, message)
@@ -110,7 +112,7 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
         target = autoscaler.spec.scale_target_ref
         plan.add(
             Patch(
-                kind_of(target),
+                view.target_kind or kind_of(target),
                 target.name,
                 {"spec": {"replicas": outcome.replicas}},
                 autoscaler.namespace,
@@ -131,6 +133,14 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
             outcome = replace(outcome, conditions=(failed, *others))
     _write_status(view, outcome, now, plan)
     return plan.result(), outcome.history
+
+
+def _only_needs_bounds(view: View) -> bool:
+    """Return whether the target is outside the bounds of its only autoscaler. Correcting that needs no selector."""
+    assert view.scale is not None
+    assert view.selector_problem is not None
+    spec, is_ambiguous = view.autoscaler.spec, view.selector_problem[0] == "AmbiguousSelector"
+    return not is_ambiguous and not spec.min_replicas <= view.scale.spec_replicas <= spec.max_replicas
 
 
 def _unchanged(view: View, *reasons: Condition) -> Outcome:
@@ -273,10 +283,12 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             scale_error = failure.message
             # The last scaling did not happen.
             history = replace(history, changes=history.changes[:-1]) if history is not None else None
-        view = View(autoscaler, None, history=history, scale_error=scale_error, sync_s=self._sync_s)
         target = autoscaler.spec.scale_target_ref
+        informer = self._informers.find(target.api_version.rpartition("/")[0], target.kind)
+        kind = informer.kind if informer is not None else kind_of(target)  # the reference's version is ignored
+        view = View(autoscaler, None, history=history, scale_error=scale_error, sync_s=self._sync_s, target_kind=kind)
         try:
-            document = await self._client.get(kind_of(target), target.name, key[0], subresource="scale")
+            document = await self._client.get(kind, target.name, key[0], subresource="scale")
             status = document.get("status", {})
             scale = Scale(
                 document.get("spec", {}).get("replicas", 0), status.get("replicas", 0), status.get("selector", "")

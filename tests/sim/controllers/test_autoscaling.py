@@ -294,3 +294,8 @@ async def test_pods_that_are_warming_up_are_not_scaled_away(scaled: Scaled) -> N
     for _ in range(45):
         await scaled.world.advance(1, step=1.0)
         assert await scaled.replicas() == 8
+
+
+async def test_target_is_found_through_a_version_that_is_no_longer_served(scaled: Scaled) -> None:
+    await scaled.by(CPU, low=6, scaleTargetRef={"apiVersion": "apps/v1beta2", "kind": "Deployment", "name": "web"})
+    assert await scaled.replicas() == 6

@@ -117,3 +117,9 @@ def test_a_pod_requests_what_its_containers_and_sidecars_request() -> None:
     whole = pod.to_dict()
     whole["spec"]["resources"] = {"requests": {"cpu": "3"}}
     assert metrics_info(Pod.from_dict(whole), "cpu").pod_request == 3000
+
+
+def test_target_without_a_selector_is_still_kept_within_the_bounds() -> None:
+    problem = ("SelectorRequired", "InvalidSelector", "the HPA target's scale is missing a selector")
+    (patch,), *_ = parts(View(AUTOSCALER, Scale(12, 12, ""), selector_problem=problem))
+    assert patch.patch == {"spec": {"replicas": 9}}
