@@ -1,4 +1,8 @@
-"""The file systems that hold images, containers and volumes: their type and their free space."""
+"""The file systems that hold images, containers and volumes: their type and their free space.
+
+Less than 200 MiB of free space is an error. Less than 2 GiB or 20,000 inodes is a warning, and so is less than
+`DISK_RESERVE` of the disk on a host that runs pods.
+"""
 
 from __future__ import annotations
 

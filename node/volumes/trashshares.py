@@ -8,6 +8,7 @@ The oldest volumes of the namespace with the most trash go first, and only as ma
 - Less than a margin is free above the eviction threshold: volumes outside their namespace's share are erased.
 - A reserved volume needs space: its own namespace's volumes go first, and then those outside their share.
 - Less than the margin is free at all: volumes within their share go too, because running pods come first.
+  If the whole trash cannot restore the margin, they stay until a tenth of the margin is left.
 """
 
 from __future__ import annotations

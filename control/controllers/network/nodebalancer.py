@@ -7,7 +7,7 @@ competes for ports in the same way, but gets no address: the proxies listen on t
 A status that another controller wrote, replaced or cleared is left alone, so two controllers never fight over it.
 
 `loadBalancerIP` selects the node with that address. With externalTrafficPolicy Local, only nodes with pods serve. A
-program that starts later on a node gets its port back, unless it listens only on loopback.
+program that starts later on a node gets its port. One that listens only on loopback does not conflict.
 """
 
 from __future__ import annotations
