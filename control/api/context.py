@@ -11,6 +11,7 @@ from control import admission
 from control.admission import View, noderestriction
 from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, require, signers
 from control.api.leadership import Leadership
+from control.api.unchanged_applies import UnchangedApplies
 from control.ca.identity import Caller
 from control.registry import REGISTRY, Context, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
@@ -88,6 +89,11 @@ class ApiContext:
     def barrier(self) -> Barrier:
         """Coalesced linearizable reads."""
         return Barrier(self.store)
+
+    @cached_property
+    def unchanged_applies(self) -> UnchangedApplies:
+        """The recent server-side applies that changed nothing."""
+        return UnchangedApplies()
 
     @cached_property
     def index(self) -> Index | None:

@@ -57,8 +57,11 @@ def parse_value(data: bytes, mode: str = STRICT) -> tuple[Any, list[str]]:
     if len(data) > 2 * OBJECT_LIST_LIMIT:  # a shorter body cannot exceed either limit
         _check_counts(value)
     # A compact body without duplicate keys is exactly as long as its re-encoding, which takes a microsecond to check.
-    # The body is parsed again to look for duplicates only if the lengths differ.
-    if mode == IGNORE or len(_encode(value)) == len(data):
+    # The body is parsed again to look for duplicates only if the lengths differ even without its white space.
+    if mode == IGNORE:
+        return value, []
+    length = len(_encode(value))
+    if length == len(data) or length == len(msgspec.json.format(data, indent=-1)):
         return value, []
     messages = [f'duplicate field "{path[:PATH_LIMIT]}"' for path in duplicate_fields(data)[:CAUSE_LIMIT]]
     if messages and mode == STRICT:

@@ -176,3 +176,11 @@ def validate_update(metadata: Mapping[str, Any], old: Mapping[str, Any], errors:
                 "metadata.finalizers",
                 f"no new finalizers can be added if the object is being deleted, found new finalizers {added}",
             )
+
+
+def is_same_but_owners(document: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
+    """Whether two states of an object are equal apart from their managedFields and resourceVersion."""
+    if {**document, "metadata": None} != {**old, "metadata": None}:
+        return False
+    ignored = {"resourceVersion": "", "managedFields": None}
+    return {**document["metadata"], **ignored} == {**old["metadata"], **ignored}

@@ -122,6 +122,8 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
             changed = changed or meta.get("annotations") != old["metadata"].get("annotations")
         if changed:
             meta["generation"] = old["metadata"].get("generation", 0) + 1
+    if metadata.is_same_but_owners(document, old):
+        return  # an unchanged object cannot have a new error
     causes = _validation_errors(resource, document)
     if causes:
         existing = set(_existing_errors(resource, old))

@@ -6,9 +6,12 @@ handled as an update or a create. Unlike the other patches, an apply computes it
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
+from control.api.unchanged_applies import fingerprint
 from control.api.writes import apply_hints, builtin_definitions
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
@@ -19,11 +22,20 @@ from control.registry import Resource, codec, managedfields
 from control.registry.custom.kinds import CustomKind
 from control.registry.custom.nulls import NullField, invalid_nulls
 from control.registry.managedfields import Entry, lastapplied
+from control.registry.metadata import is_same_but_owners
 from control.registry.strategy import STALE
 from control.store.interface import KeyValue
 from steersman.document import Document
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
+
+
+class _Configuration(NamedTuple):
+    """A request's body as it was `sent`, and as a `document` with the request's namespace and name."""
+
+    sent: Document
+    document: Document
+    warnings: list[str]
 
 
 class Applying(Change):
@@ -47,28 +59,57 @@ class Applying(Change):
             if subresource:
                 raise not_found(resource.plural, name, group=resource.group)
             self._context.require(self._caller, "create", resource, namespace)
-        sent, warnings = codec.parse(body, self._mode)
-        warnings += _check(registry.SCALES if subresource == "scale" else resource, sent, namespace, name)
-        config = _with_identity(resource, sent, namespace, name)
-        if current is not None and subresource == "scale":
-            return await self._scaled(resource, current, config, warnings, force=force)
+            return await self._apply_to_nothing(resource, self._read(resource, body, namespace, name))
+        if subresource == "scale":
+            config = self._read(resource, body, namespace, name, schema_of=registry.SCALES)
+            return await self._apply_to_scale(resource, current, config, force=force)
 
-        if current is None:
-            live: Document = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}}
+        live = await conversion.document_of(resource, current)
+        live_entries = live["metadata"].get("managedFields", [])
+        inputs = fingerprint(
+            current.value,
+            body,
+            resource.api_version,
+            subresource,
+            self._managed_fields.manager,
+            self._mode,
+            self._context.registry.generation,
+        )
+        if inputs in self._context.unchanged_applies:
+            document = codec.copy(managedfields.without_entries(live))
+            return await self.changed(resource, current, live, document, [], subresource, live_entries)
+
+        config = self._read(resource, body, namespace, name)
+        force = force or builtin_definitions.is_built_in(resource, live)
+        with apply_hints.added_to_errors(resource, config.document):
+            document, entries = await self._merge(resource, live, config, subresource, force=force)
+            is_unchanged = is_same_but_owners(document, live) and managedfields.same_but_time(entries, live_entries)
+            has_precondition = "resourceVersion" in config.document["metadata"]
+            if is_unchanged and not has_precondition and not config.warnings:
+                self._context.unchanged_applies.add(inputs)
+            return await self.changed(resource, current, live, document, config.warnings, subresource, entries)
+
+    def _read(
+        self, resource: Resource, body: bytes, namespace: str, name: str, *, schema_of: Resource | None = None
+    ) -> _Configuration:
+        """Parse and check a request's body. Raises ApiError 400."""
+        sent, warnings = codec.parse(body, self._mode)
+        warnings += _check(schema_of or resource, sent, namespace, name)
+        return _Configuration(sent, _with_identity(resource, sent, namespace, name), warnings)
+
+    async def _merge(
+        self, resource: Resource, live: Document, config: _Configuration, subresource: str, *, force: bool
+    ) -> tuple[Document, list[Entry]]:
+        """Return the object that admission will see, and its managedFields. Adds to the configuration's warnings."""
+        result = await self._managed_fields.applied(resource, live, config.document, subresource, force=force)
+        if "uid" in live["metadata"] and result.document == managedfields.without_entries(live):
+            document = codec.copy(result.document)  # a stored object is already normalized
         else:
-            live = await conversion.document_of(resource, current)
-            force = force or builtin_definitions.is_built_in(resource, live)
-        try:
-            result = await self._managed_fields.applied(resource, live, config, subresource, force=force)
-            document = self._normalized(resource, result.document, config, warnings)
-            if self._managed_fields.manager == lastapplied.KUBECTL:
-                lastapplied.update_annotation(document, sent)
-            warnings += apply_hints.warnings(resource, config, result.previous_fields, document)
-            if current is None:
-                return await self._created(resource, document, warnings, result.entries)
-            return await self.changed(resource, current, live, document, warnings, subresource, result.entries)
-        except ApiError as error:
-            raise apply_hints.with_hints(error, resource, config) from None
+            document = self._normalized(resource, result.document, config.document, config.warnings)
+        if self._managed_fields.manager == lastapplied.KUBECTL:
+            lastapplied.update_annotation(document, config.sent)
+        config.warnings.extend(apply_hints.warnings(resource, config.document, result.previous_fields, document))
+        return document, result.entries
 
     def _normalized(self, resource: Resource, merged: Document, config: Document, warnings: list[str]) -> Document:
         """Return the normalized and defaulted result of a merge, and add to `warnings`."""
@@ -88,7 +129,10 @@ class Applying(Change):
             null.parent[null.name] = None  # normalization has dropped it, but after an apply validation must see it
         return document
 
-    async def _created(self, resource: Resource, document: Document, warnings: list[str], entries: list[Entry]) -> Plan:
+    async def _apply_to_nothing(self, resource: Resource, config: _Configuration) -> Plan:
+        """Plan the creation of a missing object."""
+        empty: Document = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}}
+        document, entries = await self._merge(resource, empty, config, "", force=False)
         metadata = document["metadata"]
         if metadata.get("resourceVersion"):
             raise conflict(resource.plural, metadata["name"], STALE, group=resource.group)
@@ -100,17 +144,18 @@ class Applying(Change):
                 name=metadata["name"],
                 group=resource.group,
             )
-        return await self.created(resource, document, warnings, entries)
+        with apply_hints.added_to_errors(resource, config.document):
+            return await self.created(resource, document, config.warnings, entries)
 
-    async def _scaled(
-        self, resource: Resource, current: KeyValue, config: Document, warnings: list[str], *, force: bool
+    async def _apply_to_scale(
+        self, resource: Resource, current: KeyValue, config: _Configuration, *, force: bool
     ) -> Plan:
         live = await conversion.document_of(resource, current)
-        result = await self._managed_fields.applied(resource, live, config, "scale", force=force)
+        result = await self._managed_fields.applied(resource, live, config.document, "scale", force=force)
         scale = codec.copy(result.document)
         registry.SCALES.normalize(scale, registry.IGNORE)
         document = registry.from_scale(resource, live, scale)
-        plan = await self.changed(resource, current, live, document, warnings, "scale", result.entries)
+        plan = await self.changed(resource, current, live, document, config.warnings, "scale", result.entries)
         return answering_scale(resource, plan)
 
 

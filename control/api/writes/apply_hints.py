@@ -9,6 +9,8 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 from control.registry import Resource
@@ -47,8 +49,16 @@ def emptied_warning(path: str) -> str:
     )
 
 
-def with_hints(error: ApiError, resource: Resource, config: Document) -> ApiError:
-    """Return the error that refused an apply, with the fix added if it is known."""
+@contextmanager
+def added_to_errors(resource: Resource, config: Document) -> Iterator[None]:
+    """Add the fix, if it is known, to an error that refuses an apply."""
+    try:
+        yield
+    except ApiError as error:
+        raise _with_hints(error, resource, config) from None
+
+
+def _with_hints(error: ApiError, resource: Resource, config: Document) -> ApiError:
     if error.reason == "Invalid":
         causes = tuple(_with_hint(cause, resource, config) for cause in error.causes)
         if causes != tuple(error.causes):

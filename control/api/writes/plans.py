@@ -36,6 +36,7 @@ from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields, unsupported
 from control.registry.kinds.core import NAMESPACES
 from control.registry.managedfields import Entry, same_but_time
+from control.registry.metadata import is_same_but_owners
 from control.registry.strategy import STALE
 from control.store.interface import Check, Committed, Delete, KeyValue, Put
 from steersman.document import Document
@@ -388,13 +389,9 @@ def _already_exists_error(resource: Resource, name: str, existing: KeyValue) -> 
 
 def _is_unchanged(document: Document, old: Document, entries: list[Entry]) -> bool:
     """Return whether an update would change nothing but the timestamps in managedFields."""
-    if document.keys() != old.keys() or any(document[key] != old[key] for key in old if key != "metadata"):
+    if not is_same_but_owners(document, old):
         return False
-    new_metadata, old_metadata = document["metadata"], old["metadata"]
-    ignored = {"resourceVersion": "", "managedFields": None}
-    if {**new_metadata, **ignored} != {**old_metadata, **ignored}:
-        return False
-    old_entries = old_metadata.get("managedFields", [])
+    old_entries = old["metadata"].get("managedFields", [])
     return entries is old_entries or same_but_time(entries, old_entries)
 
 

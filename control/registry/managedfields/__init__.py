@@ -34,6 +34,7 @@ from control.registry.managedfields.entries import (
     manager_of,
     manager_problem,
     same_but_time,
+    without_entries,
 )
 from control.registry.managedfields.kind import Kind, Version
 from control.registry.managedfields.ownership import api_versions, entries_after_create, entries_after_update
@@ -64,4 +65,5 @@ __all__ = [
     "same_but_time",
     "shape_of",
     "tracked_scale",
+    "without_entries",
 ]

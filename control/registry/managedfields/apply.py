@@ -21,6 +21,7 @@ from control.registry.managedfields.entries import (
     new_entry,
     ordered,
     with_fields,
+    without_entries,
 )
 from control.registry.managedfields.fieldset import Fields
 from control.registry.managedfields.kind import Kind
@@ -53,7 +54,7 @@ async def apply(kind: Kind, live: Document, config: Document, writer: FieldManag
         ApiError: 409, the configuration changes another manager's fields.
     """
     stored: list[Entry] = live["metadata"].get("managedFields", [])
-    live = _without_entries(live)
+    live = without_entries(live)
     if not stored and live["metadata"].get("uid"):
         stored = entries_after_create(kind, live, writer._replace(manager=BEFORE_FIRST_APPLY, operation=UPDATE))
 
@@ -108,9 +109,3 @@ async def _take_over(
         if remaining := difference.subtract_from(entry["fieldsV1"]):
             entries.append(with_fields(entry, remaining))
     return entries, conflicts
-
-
-def _without_entries(document: Document) -> Document:
-    metadata = dict(document["metadata"])
-    metadata.pop("managedFields", None)
-    return {**document, "metadata": metadata}

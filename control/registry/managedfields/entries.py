@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from control.registry.managedfields import fieldset
 from control.registry.managedfields.fieldset import Fields
+from steersman.document import Document
 
 Entry = dict[str, Any]
 
@@ -65,6 +66,13 @@ def new_entry(writer: FieldManager, fields: Fields, *, is_ordered: bool = False)
 def with_fields(entry: Entry, fields: Fields) -> Entry:
     """Return an entry with other fields."""
     return entry if fields is entry["fieldsV1"] else {**entry, "fieldsV1": fields}
+
+
+def without_entries(document: Document) -> Document:
+    """Return a shallow copy of an object without its managedFields."""
+    metadata = dict(document["metadata"])
+    metadata.pop("managedFields", None)
+    return {**document, "metadata": metadata}
 
 
 def initial_entries(stored: list[Entry], sent: Any) -> list[Entry]:

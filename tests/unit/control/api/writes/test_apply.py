@@ -142,6 +142,47 @@ async def test_an_empty_protocol_is_tcp_and_gets_a_warning(cluster: Patcher, pro
     assert cluster.warnings[0].startswith('.spec.ports[port=80,protocol="TCP"].protocol is empty')
 
 
+# --- repeated applies ---
+
+
+async def test_a_repeated_apply_reverts_a_change_made_in_between(cluster: Patcher) -> None:
+    await cluster.apply(DEPLOYMENT, force=True)
+    await cluster.apply(DEPLOYMENT, force=True)
+    await cluster.patch({"spec": {"replicas": 7}}, "merge", "editor")
+    result = await cluster.apply(DEPLOYMENT, force=True)
+    assert result["spec"]["replicas"] == 2
+
+
+async def test_a_second_manager_of_an_unchanged_manifest_becomes_an_owner(cluster: Patcher) -> None:
+    await cluster.apply(DEPLOYMENT)
+    await cluster.apply(DEPLOYMENT)
+    result = await cluster.apply(DEPLOYMENT, "second")
+    assert set(owners(result)) == {("m", "Apply"), ("second", "Apply")}
+
+
+async def test_a_stale_resource_version_is_refused_every_time(cluster: Patcher) -> None:
+    await cluster.apply(DEPLOYMENT)
+    stale = {**DEPLOYMENT, "metadata": {**DEPLOYMENT["metadata"], "resourceVersion": "1"}}
+    for _ in range(2):
+        with pytest.raises(ApiError, match="the object has been modified"):
+            await cluster.apply(stale)
+
+
+async def test_a_repeated_apply_skips_the_merge(cluster: Patcher, monkeypatch: pytest.MonkeyPatch) -> None:
+    await cluster.apply(DEPLOYMENT)
+    await cluster.apply(DEPLOYMENT)
+    monkeypatch.delattr("control.registry.managedfields.apply")
+    await cluster.apply(DEPLOYMENT)
+    assert cluster.outcome == "UNCHANGED"
+
+
+async def test_a_repeated_apply_repeats_its_warnings(cluster: Patcher) -> None:
+    define_widgets(cluster, template={"type": "object"})
+    for _ in range(3):
+        await cluster.apply(widget(template={"a": "1"}))
+    assert cluster.warnings == ['unknown field "spec.template.a"']
+
+
 # --- custom resources ---
 
 
