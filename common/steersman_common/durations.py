@@ -24,18 +24,34 @@ def parse_duration(text: str, *, default_unit: str = "", signed: bool = False) -
     Raises:
         ValueError: the text is not a duration, or it is longer than 292 years.
     """
+    sign, terms = _terms(text, default_unit, signed)
+    seconds = sum((float(number) * _UNITS_S[unit] for number, unit in terms), 0.0)
+    if seconds > LIMIT_S:
+        raise ValueError(f"the duration {text!r} is longer than 292 years")
+    return sign * seconds
+
+
+def parse_nanoseconds(text: str) -> int:
+    """Parse a duration exactly. It may be negative, and its length is not checked. Raises ValueError."""
+    sign, terms = _terms(text, "", signed=True)
+    total = 0
+    for number, unit in terms:
+        whole, _, fraction = number.partition(".")
+        total += int(whole + fraction) * round(_UNITS_S[unit] * 1e9) // 10 ** len(fraction)
+    return sign * total
+
+
+def _terms(text: str, default_unit: str, signed: bool) -> tuple[int, list[tuple[str, str]]]:
+    """Split a duration into its sign, and its numbers with their units. Raises ValueError."""
     sign = -1 if signed and text.startswith("-") else 1
     parts = text[1:] if sign < 0 else text.removeprefix("+")
     if parts == "0":
-        return 0.0
+        return 1, []
     if parts[-1:].isdigit():
         parts += default_unit
     if not parts or len(parts) > LENGTH_LIMIT or _PART.sub("", parts):
         raise ValueError(f"{text[:LENGTH_LIMIT]!r} is not a duration: write it like 500ms, 10s, 5m or 1h30m")
-    seconds = sum(float(number) * _UNITS_S[unit] for number, unit in _PART.findall(parts))
-    if seconds > LIMIT_S:
-        raise ValueError(f"the duration {text!r} is longer than 292 years")
-    return sign * seconds
+    return sign, _PART.findall(parts)
 
 
 def days_as_hours(text: str) -> str:

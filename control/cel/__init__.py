@@ -10,16 +10,17 @@ not to the users it is applied to. A run has a budget of steps. Why we implement
 from __future__ import annotations
 
 from control.cel.authorizer import Authorizer, ResourceAttributes
-from control.cel.compiler import BUDGET, Program, ResultTypeError, compile_expression
-from control.cel.names import escaped, unescaped
+from control.cel.names import escaped, is_reserved, unescaped
 from control.cel.patterns import pattern_size, regex
+from control.cel.program import BUDGET, Budget, Program, ResultTypeError, compile_expression
 from control.cel.syntax import CompileError
-from control.cel.types import Type
-from control.cel.values import CostError, EvaluationError, to_json
+from control.cel.types import Type, to_json
+from control.cel.values import CostError, EvaluationError
 
 __all__ = [
     "BUDGET",
     "Authorizer",
+    "Budget",
     "CompileError",
     "CostError",
     "EvaluationError",
@@ -29,6 +30,7 @@ __all__ = [
     "Type",
     "compile_expression",
     "escaped",
+    "is_reserved",
     "pattern_size",
     "regex",
     "to_json",

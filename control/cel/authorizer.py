@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from control.cel.library import FUNCTIONS, Overload
 from control.cel.types import BOOL, STRING, Type
+from control.cel.values import EvaluationError
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +86,14 @@ def _method(name: str, params: tuple[Type, ...], result: Type, function: Callabl
     FUNCTIONS.setdefault(name, []).append(Overload(params, result, function, method=True))
 
 
+def _require(field: str, value: str) -> None:
+    if field in ("path", "resource") and not value.strip():
+        raise EvaluationError(f"{field} must not be empty")
+
+
 def _setter(field: str) -> Callable[[AccessCheck, str], AccessCheck]:
     def run(check: AccessCheck, value: str) -> AccessCheck:
+        _require(field, value)
         changes: Mapping[str, Any] = {field: value}
         return replace(check, check=replace(check.check, **changes))
 
@@ -99,6 +106,7 @@ def _as_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer
 
 def _check_starter(field: str) -> Callable[[Authorizer, str], AccessCheck]:
     def run(authorizer: Authorizer, value: str) -> AccessCheck:
+        _require(field, value)
         start: Mapping[str, Any] = {field: value}
         return AccessCheck(authorizer.authorize, ResourceAttributes(account=authorizer.request.account, **start))
 
@@ -115,6 +123,8 @@ _method("serviceAccount", (TYPE, STRING, STRING), TYPE, _as_account)
 _method("resource", (_GROUP, STRING), _RESOURCE, _setter("resource"))
 for _name in ("subresource", "namespace", "name"):
     _method(_name, (_RESOURCE, STRING), _RESOURCE, _setter(_name))
+for _name in ("fieldSelector", "labelSelector"):
+    _method(_name, (_RESOURCE, STRING), _RESOURCE, lambda check, _: check)  # RBAC does not look at selectors
 for _kind in (_PATH, _RESOURCE):
     _method("check", (_kind, STRING), _DECISION, _run_check)
 _method("allowed", (_DECISION,), BOOL, lambda decision: decision.refusal is None)

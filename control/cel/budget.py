@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from control.cel.values import CostError, Optional, equal
+from control.cel.values import CostError, Optional, UInt, equal
 
 PATTERNS: Final = 1  # the frame index of the regular expressions whose compilation this run has paid for
 CHARACTERS_PER_STEP: Final = 10  # for a string that a function scans
 COMPARED_PER_STEP: Final = 1000  # characters of strings that are only compared, which is much faster
+_NUMBERS: Final = (int, UInt, float)
 
 
 def spend(frame: list[Any], steps: int) -> None:
@@ -61,6 +62,8 @@ def compare(frame: list[Any], left: Any, right: Any) -> bool:
     """Test CEL equality, and charge the budget for the compared parts. Raises CostError."""
     kind = type(left)
     if kind is not type(right):
+        if kind in _NUMBERS and type(right) in _NUMBERS and float in (kind, type(right)):
+            return float(left) == float(right)  # as in Go, a large integer loses precision
         return equal(left, right)
     if kind is list:
         spend(frame, 1 + len(left) if len(left) == len(right) else 1)
@@ -77,13 +80,20 @@ def compare(frame: list[Any], left: Any, right: Any) -> bool:
     return bool(left == right)
 
 
+def has_key(mapping: Mapping[Any, Any], key: Any) -> bool:
+    """Whether a map has a key. Unlike in Python, `true` does not find the key 1."""
+    if key not in mapping:
+        return False
+    if not isinstance(key, int) or key not in (0, 1):
+        return True
+    # A map's keys nearly always have one type, so the search ends at once.
+    return any(isinstance(other, bool) == isinstance(key, bool) for other in mapping)
+
+
 def contains(frame: list[Any], container: Any, item: Any) -> bool:
     """CEL's `in`. The caller pays for the container's length. Raises CostError."""
     if isinstance(container, Mapping):
-        try:
-            return item in container and not (isinstance(item, bool) and True not in container)
-        except TypeError:
-            return False
+        return not isinstance(item, list | dict) and has_key(container, item)
     if type(item) is str and len(item) <= COMPARED_PER_STEP:
         return item in container
     return any(compare(frame, item, member) for member in container)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from control.cel.budget import charge, charge_nested, compare, spend
+from control.cel.budget import charge, charge_nested, has_key, spend
 from control.cel.library import Overload
 from control.cel.types import Type, adapter, is_of, kind_of
 from control.cel.values import NONE, CostError, EvaluationError, Optional
@@ -35,23 +35,27 @@ def converter(declared: Type) -> Convert | None:
     return convert
 
 
-def has(operand: Code, key: str, through_optional: bool) -> Code:
-    """Build `has(operand.key)`. A field that is null counts as absent."""
+def has(operand: Code, key: str, *, null_is_absent: bool) -> Code:
+    """Build `has(operand.key)`. It is false if the operand has no fields, for example because it is null."""
 
     def run(frame: Frame) -> bool:
         container = operand(frame)
-        if through_optional or isinstance(container, Optional):
-            if not container.present:
-                return False
+        if isinstance(container, Optional):
             container = container.value
-        if not isinstance(container, dict):
-            raise EvaluationError(f"no such key: {key}" if container is None else f"no such overload: has({key})")
-        return container.get(key) is not None
+        return _has_field(container, key, null_is_absent)
 
     return run
 
 
-def field(operand: Code, key: str, convert: Convert | None) -> Code:
+def _has_field(container: Any, key: str, null_is_absent: bool) -> bool:
+    if isinstance(container, dict):
+        return container.get(key) is not None if null_is_absent else key in container
+    if isinstance(container, list):
+        raise EvaluationError("unsupported index type 'string' in list")
+    return False
+
+
+def field(operand: Code, key: str, convert: Convert | None, *, null_is_absent: bool) -> Code:
     """Build `operand.key` for an operand that is declared as an object or a map."""
 
     def run(frame: Frame) -> Any:
@@ -60,6 +64,8 @@ def field(operand: Code, key: str, convert: Convert | None) -> Code:
             value = container[key]
         except (KeyError, TypeError):
             raise NoSuchKeyError(f"no such key: {key}") from None
+        if value is None and null_is_absent:
+            raise NoSuchKeyError(f"no such key: {key}")
         return value if convert is None else convert(frame, value)
 
     return run
@@ -70,30 +76,70 @@ def dynamic_field(operand: Code, key: str) -> Code:
 
     def run(frame: Frame) -> Any:
         container = operand(frame)
+        if isinstance(container, dict) and key in container:
+            return container[key]
         if isinstance(container, Optional):
-            if not container.present or key not in container.value:
-                return NONE
-            return Optional(True, container.value[key])
-        if not isinstance(container, dict) or key not in container:
-            raise NoSuchKeyError(f"no such key: {key}")
-        return container[key]
+            return Optional(True, container.value[key]) if _has_field(container.value, key, False) else NONE
+        raise NoSuchKeyError(f"no such key: {key}")
 
     return run
 
 
-def optional_field(operand: Code, key: str, convert: Convert | None) -> Code:
+def optional_field(operand: Code, key: str, convert: Convert | None, *, null_is_absent: bool) -> Code:
     """Build `operand.?key`, which returns an optional."""
 
     def run(frame: Frame) -> Optional:
         container = operand(frame)
         if isinstance(container, Optional):
-            if not container.present:
-                return NONE
             container = container.value
-        if not isinstance(container, dict) or container.get(key) is None:
+        if not _has_field(container, key, null_is_absent):
             return NONE
         value = container[key]
         return Optional(True, value if convert is None else convert(frame, value))
+
+    return run
+
+
+def index(operand: Code, key: Code, convert: Convert | None, *, optional: bool) -> Code:
+    """Build `operand[key]`, or `operand[?key]`. The result is also an optional if the operand is one."""
+
+    def run(frame: Frame) -> Any:
+        container, key_value = operand(frame), key(frame)
+        if isinstance(container, Optional):
+            container = container.value
+        elif not optional:
+            return member(frame, container, key_value, convert)
+        try:
+            return Optional(True, member(frame, container, key_value, convert))
+        except NoSuchKeyError:
+            return NONE
+
+    return run
+
+
+def logical(left: Code, right: Code, *, short_circuit: bool) -> Code:
+    """Build `&&` or `||`. `short_circuit` is the operand value that alone decides the result: True for `||`.
+
+    As the specification requires, an operand's error is ignored if the other operand decides the result.
+    """
+
+    def run(frame: Frame) -> bool:
+        try:
+            value = left(frame)
+        except CostError:
+            raise
+        except EvaluationError:
+            if right(frame) is short_circuit:
+                return bool(short_circuit)
+            raise
+        if value is short_circuit:
+            return bool(short_circuit)
+        other = right(frame)
+        if other is short_circuit:
+            return bool(short_circuit)
+        if not isinstance(value, bool) or not isinstance(other, bool):
+            raise EvaluationError("no such overload")
+        return other
 
     return run
 
@@ -131,11 +177,11 @@ def member(frame: Frame, container: Any, key: Any, convert: Convert | None) -> A
     elif isinstance(container, dict):
         if isinstance(key, list | dict):
             raise NoSuchKeyError(f"no such key: a {kind_of(key)}")
-        if key not in container:
+        if not has_key(container, key):
             raise NoSuchKeyError(f"no such key: {key}")
         value = container[key]
     else:
-        raise EvaluationError("no such overload")
+        raise NoSuchKeyError(f"no such key: {kind_of(container)} has no items")
     return value if convert is None else convert(frame, value)
 
 
@@ -210,30 +256,3 @@ def quantifier(iterate: Callable[[Frame], Any], body: Code, *, short_circuit: bo
         return not short_circuit
 
     return run
-
-
-def _identity(declared: Type, member: Any) -> Any:
-    if declared.list_type == "map":
-        return [member.get(key) for key in declared.list_keys]
-    return member
-
-
-def same_members(frame: Frame, left: list[Any], right: list[Any]) -> bool:
-    """Whether two lists have the same items in any order. Assumes no duplicates, as in lists of type set or map."""
-    spend(frame, len(left) * len(right))
-    return len(left) == len(right) and all(any(compare(frame, a, b) for b in right) for a in left)
-
-
-def merged(declared: Type, left: list[Any], right: list[Any], frame: Frame) -> list[Any]:
-    """Evaluate `left + right` for lists of type set or map. An item of `right` replaces the item with the same key."""
-    spend(frame, len(left) + (len(left) + len(right) // 2) * len(right))
-    result = list(left)
-    for member in right:
-        identity = _identity(declared, member)
-        for index, existing in enumerate(result):
-            if compare(frame, _identity(declared, existing), identity):
-                result[index] = member
-                break
-        else:
-            result.append(member)
-    return result

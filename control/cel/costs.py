@@ -1,248 +1,206 @@
 """Estimates the worst-case cost of an expression before it runs.
 
 Kubernetes rejects a CRD whose rules might take too long. It uses cel-go's estimate (checker/cost.go), with added costs
-for its own functions (k8s.io/apiserver, cel/library/cost.go). This module computes that estimate's upper bound. Each
-node has a base cost, and loops and scans are multiplied by the maximum size of their list, map or string. The caller
-supplies these sizes by path (`SizeOf`), such as ("self", "spec", "ports", "@items").
+for its own functions (`callcosts`). This module computes that estimate's upper bound. Each node has a base cost, and
+loops and scans are multiplied by the maximum size of their list, map or string. The caller supplies these sizes by
+path (`SizeOf`), such as ("self", "spec", "ports", "@items").
 
-Quirks of the estimate are kept, because they decide which definitions are accepted.
+Quirks of the estimate are kept, because they decide which definitions are accepted. For example, the result of `a.?b`
+has no path, so its size is unknown.
 """
 
 from __future__ import annotations
 
-import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
 from typing import Final
 
+from control.cel import macros
+from control.cel.callcosts import LIST, MAP, STRUCT, UNKNOWN, Operand, call_cost, sort_cost
+from control.cel.context import Context
 from control.cel.syntax import Call, ListExpression, Literal, MapExpression, Name, Select, StructExpression, Tree
-from control.cel.types import Type
-
-UNKNOWN: Final = (1 << 64) - 1  # an unbounded size
-TRAVERSAL: Final = 0.1  # cost per character of scanning a string
-REGEX: Final = 0.25  # cost per character of a regular expression
-LIST, MAP, STRUCT = 10, 30, 40  # cost of constructing each
-NAME_FORMAT: Final = 128  # length of the longest regular expression of a named format
-IP_BYTES: Final = 16
-AUTHORIZATION_CHECK: Final = 350_000
+from control.cel.types import DYN, Type
 
 Path = tuple[str, ...]
 SizeOf = Callable[[Path], int | None]
 
-_COMPARISONS: Final = frozenset(("_<_", "_<=_", "_>_", "_>=_"))
 _SCALARS: Final = frozenset(("bool", "double", "duration", "int", "timestamp", "uint"))
-_ONE_STEP: Final = frozenset(("ip", "cidr", "quantity", "semver"))  # types whose equality test costs one step
-_TEXT_ARGUMENT: Final = frozenset(
-    ("url", "cidr", "ip", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver")
-)
-COMPREHENSIONS: Final = frozenset(
-    (
-        *("all", "exists", "exists_one", "existsOne", "map", "filter", "sortBy"),
-        *("transformList", "transformMap", "transformMapEntry"),
-    )
-)
+# What a macro's expansion costs in addition to its body: once, and in each iteration.
+_EXPANSIONS: Final = {
+    "all": (1, 3),
+    "exists": (1, 4),
+    "exists_one": (2, 2),
+    "existsOne": (2, 2),
+    "filter": (LIST + 1, LIST + 3),
+    "map": (LIST + 1, LIST + 2),
+    "transformList": (LIST + 1, LIST + 2),
+    "transformMap": (MAP + 1, 3),
+    "transformMapEntry": (MAP + 1, 2),
+    "sortBy": (2 * LIST + 3, LIST + 2),
+}
 
 
-def estimate(tree: Tree, types: Mapping[int, Type], size_of: SizeOf) -> int:
-    """Return an expression's worst-case cost. `types` has the type of each node, by id(node)."""
-    return min(_Estimator(types, size_of).cost(tree), UNKNOWN)
+@dataclass(frozen=True, slots=True)
+class _Node:
+    """The cost of a node, and what is known about its value. The sizes are maximum lengths."""
+
+    cost: int
+    path: Path = ()
+    size: int | None = None
+    key_size: int | None = None
+    item_size: int | None = None
 
 
-def _scaled(size: int, factor: float) -> int:
-    return UNKNOWN if size >= UNKNOWN else math.ceil(size * factor)
+def estimate(tree: Tree, context: Context, size_of: SizeOf) -> int:
+    """Return the worst-case cost of an expression that `context` has compiled."""
+    return min(_Estimator(context, size_of).visit(tree).cost, UNKNOWN)
+
+
+def _is_scalar(kind: Type) -> bool:
+    return _is_scalar(kind.item) if kind.kind == "optional" else kind.kind in _SCALARS
+
+
+def _bound(node: _Node) -> int:
+    return UNKNOWN if node.size is None else node.size
+
+
+def _largest(nodes: Iterable[_Node]) -> int:
+    return max(map(_bound, nodes), default=0)
+
+
+def _larger_item(left: _Node, right: _Node) -> int | None:
+    return None if left.item_size is None or right.item_size is None else max(left.item_size, right.item_size)
 
 
 class _Estimator:
-    def __init__(self, types: Mapping[int, Type], size_of: SizeOf) -> None:
-        self.types = types
+    def __init__(self, context: Context, size_of: SizeOf) -> None:
+        self.context = context
         self.size_of = size_of
-        self.variables: dict[str, Path] = {}
-        self.paths: dict[int, Path] = {}
-        self.sizes: dict[int, int] = {}  # the maximum size of each call's result, by id(node)
+        self.variables: dict[str, _Node] = {}
 
-    def type(self, tree: Tree) -> str:
-        node_type = self.types.get(id(tree))
-        return node_type.kind if node_type is not None else "dyn"
+    def type(self, tree: Tree) -> Type:
+        return self.context.types.get(id(tree), DYN)
 
-    def size(self, tree: Tree) -> int:
-        """Return the maximum length of a node's value. `cost` must have visited the node."""
-        result_size = self.sizes.get(id(tree))
-        if result_size is not None:
-            return result_size
+    def visit(self, tree: Tree) -> _Node:
+        node = self._visit(tree)
+        size = node.size
+        if size is None and node.path:
+            size = self.size_of(node.path)
+        if size is None and _is_scalar(self.type(tree)):
+            size = 1
+        if size is None and isinstance(tree, Name) and tree.name in self.variables:
+            size = self.variables[tree.name].size
+        return replace(node, size=size)
+
+    def _visit(self, tree: Tree) -> _Node:
         match tree:
             case Literal():
-                return len(tree.value) if isinstance(tree.value, str | bytes) else 1
-            case ListExpression():
-                return len(tree.items)
-            case MapExpression():
-                return len(tree.entries)
-        path = self.paths.get(id(tree), ())
-        size = self.size_of(path) if path else None
-        if size is None:
-            size = 1 if self.type(tree) in _SCALARS else UNKNOWN
-        return size
-
-    def member_size(self, tree: Tree) -> int:
-        """Return the maximum size of a list's items."""
-        path = self.paths.get(id(tree), ())
-        size = self.size_of((*path, "@items"))
-        return UNKNOWN if size is None else size
-
-    def cost(self, tree: Tree) -> int:
-        match tree:
-            case Literal():
-                return 0
+                return _Node(0, size=len(tree.value) if isinstance(tree.value, str | bytes) else 1)
             case Name():
-                self.paths[id(tree)] = self.variables.get(tree.name, (tree.name,))
-                return 1
+                return _Node(1, self.variables[tree.name].path if tree.name in self.variables else (tree.name,))
             case Select():
-                cost = self.cost(tree.operand)
-                self.paths[id(tree)] = (*self.paths.get(id(tree.operand), ()), tree.field)
-                return cost + (1 if self.type(tree.operand) in ("map", "object") else 0)
+                return self.select(tree)
             case ListExpression():
-                return LIST + sum(self.cost(item) for item, _ in tree.items)
+                items = [self.visit(item) for item, _ in tree.items]
+                cost = LIST + sum(item.cost for item in items)
+                return _Node(cost, size=len(items), key_size=1, item_size=_largest(items))
             case MapExpression():
-                return MAP + sum(self.cost(key) + self.cost(value) for key, value, _ in tree.entries)
+                keys = [self.visit(key) for key, _, _ in tree.entries]
+                values = [self.visit(value) for _, value, _ in tree.entries]
+                cost = MAP + sum(node.cost for node in keys + values)
+                return _Node(cost, size=len(keys), key_size=_largest(keys), item_size=_largest(values))
             case StructExpression():
-                return STRUCT + sum(self.cost(value) for _, value, _ in tree.fields)
+                return _Node(STRUCT + sum(self.visit(value).cost for _, value, _ in tree.fields))
             case Call():
                 return self.call(tree)
 
-    def call(self, tree: Call) -> int:
-        name, args, target = tree.function, tree.args, tree.target
-        if name == "has" and target is None and isinstance(args[0], Select):
-            return self.cost(args[0].operand)
-        if target is not None and name in COMPREHENSIONS and isinstance(args[0], Name):
-            return self.loop(tree, target)
-        if target is not None and name in ("optMap", "optFlatMap") and isinstance(args[0], Name):
-            return self.optional(tree, target)
-        costs = [self.cost(part) for part in args]
-        match name:
-            case "_&&_" | "_||_":
-                return sum(costs)
+    def select(self, tree: Select) -> _Node:
+        if id(tree.operand) not in self.context.types:  # the name of a type, such as net.IP
+            return _Node(1, (tree.field,))
+        operand = self.visit(tree.operand)
+        if tree.optional:
+            return _Node(operand.cost + 1)
+        cost = 1 if self.type(tree.operand).kind in ("map", "object") else 0
+        return _Node(operand.cost + cost, (*operand.path, tree.field))
+
+    def call(self, tree: Call) -> _Node:
+        if id(tree) in self.context.calls:
+            return self.function(tree)
+        if tree.function in macros.OPTIONAL_MACROS:
+            return self.optional_map(tree)
+        if tree.function in macros.COMPREHENSIONS:
+            return self.loop(tree)
+        if tree.function == "has":
+            assert isinstance(tree.args[0], Select)
+            return _Node(self.visit(tree.args[0].operand).cost)
+        args = [self.visit(arg) for arg in tree.args]
+        cost = sum(arg.cost for arg in args)
+        match tree.function:
             case "_?_:_":
-                self.sizes[id(tree)] = max(self.size(args[1]), self.size(args[2]))
-                return costs[0] + max(costs[1:])
+                condition, then, otherwise = args
+                cost = condition.cost + max(then.cost, otherwise.cost)
+                return _Node(cost, size=_largest((then, otherwise)), item_size=_larger_item(then, otherwise))
+            case "_[_]" if self.type(tree.args[0]).kind != "optional":
+                return _Node(cost + 1, (*args[0].path, "@items"), args[0].item_size)
             case "_[_]" | "_[?_]":
-                segment = "@items" if self.type(args[0]) == "list" else "@values"
-                self.paths[id(tree)] = (*self.paths.get(id(args[0]), ()), segment)
-        operands_cost = sum(costs) + (0 if target is None else self.cost(target))
-        return operands_cost + (self.method_cost(tree, target) if target is not None else self.function_cost(tree))
+                return _Node(cost + 1)
+        return _Node(cost)  # a logical operator
 
-    # --- what a function adds to the cost of its arguments ---
+    def function(self, tree: Call) -> _Node:
+        call = self.context.calls[id(tree)]
+        args = [self.visit(arg) for arg in call.args]
+        args_cost = sum(arg.cost for arg in args)
+        if call.name == "dyn":
+            return replace(args[0], cost=args_cost + 1, path=())
+        cost, size = call_cost(call, [self.operand(*pair) for pair in zip(call.args, args, strict=True)])
+        item_size = _larger_item(*args) if call.name == "_+_" else None
+        return _Node(args_cost + cost, size=size, item_size=item_size)
 
-    def function_cost(self, tree: Call) -> int:
-        name, args = tree.function, tree.args
-        sizes = [self.size(part) for part in args]
-        kinds = {self.type(part) for part in args}
-        match name:
-            case "_==_" | "_!=_":
-                return 1 if name == "_==_" and kinds <= _ONE_STEP else _scaled(min(sizes), TRAVERSAL)
-            case _ if name in _COMPARISONS:
-                return _scaled(min(sizes), TRAVERSAL) if kinds & {"string", "bytes", "dyn"} else 1
-            case "_+_" if kinds & {"string", "bytes", "list", "dyn"}:
-                self.sizes[id(tree)] = min(sum(sizes), UNKNOWN)
-                return 1 if "list" in kinds else _scaled(self.sizes[id(tree)], TRAVERSAL)
-            case "@in" if self.type(args[1]) in ("list", "dyn"):
-                return sizes[1]
-            case "bytes" | "string" if kinds & {"string", "bytes"} and name not in kinds:
-                self.sizes[id(tree)] = min(sizes[0] * (4 if name == "bytes" else 1), UNKNOWN)
-                return _scaled(sizes[0], TRAVERSAL)
-            case _ if name in _TEXT_ARGUMENT and args:
-                return _scaled(sizes[0], TRAVERSAL)
-        return 1
+    def operand(self, tree: Tree, node: _Node) -> Operand:
+        item_size = self.size_of((*node.path, "@items")) if node.path else None
+        literal = tree.value if isinstance(tree, Literal) else None
+        return Operand(self.type(tree), node.size, UNKNOWN if item_size is None else item_size, literal)
 
-    def method_cost(self, tree: Call, target: Tree) -> int:
-        name, args, size = tree.function, tree.args, self.size(target)
-        sizes = [self.size(part) for part in args]
-        match name:
-            case "startsWith" | "endsWith" if args:
-                return _scaled(sizes[0], TRAVERSAL)
-            case "contains" if args:
-                return _scaled(size, TRAVERSAL) * _scaled(sizes[0], TRAVERSAL)
-            case "matches" | "find" | "findAll" if args:
-                self.sizes[id(tree)] = size
-                return _scaled(min(size + 1, UNKNOWN), TRAVERSAL) * _scaled(sizes[0], REGEX)
-            case "lowerAscii" | "upperAscii" | "substring" | "trim":
-                self.sizes[id(tree)] = size
-                return _scaled(size, TRAVERSAL)
-            case "replace" if len(args) > 1:
-                self.sizes[id(tree)] = self.replaced_size(size, args[0], sizes[0], sizes[1])
-                return _scaled(size, 2 * TRAVERSAL)
-            case "split":
-                limit = args[1].value if len(args) > 1 and isinstance(args[1], Literal) else None
-                self.sizes[id(tree)] = limit if isinstance(limit, int) else size
-                return _scaled(size, 2 * TRAVERSAL)
-            case "join":
-                joined_size = size * self.member_size(target) + (sizes[0] * max(size - 1, 0) if args else 0)
-                self.sizes[id(tree)] = min(joined_size, UNKNOWN)
-                return _scaled(self.sizes[id(tree)], TRAVERSAL)
-            case "isSorted" | "sum" | "max" | "min" | "indexOf" | "lastIndexOf":
-                return self.scan_cost(target, size)
-            case "containsIP" | "containsCIDR":
-                parsed = _scaled(sizes[0], TRAVERSAL) if self.type(args[0]) == "string" else 0
-                return _scaled(2 * IP_BYTES, TRAVERSAL) + (3 if name == "containsCIDR" else 0) + parsed
-            case "validate" if args:
-                return _scaled(sizes[0], TRAVERSAL) * _scaled(NAME_FORMAT, REGEX)
-            case "check":
-                return AUTHORIZATION_CHECK
-            case "format":
-                return _scaled(size, TRAVERSAL)
-        return 1
+    def body(self, tree: Call, variables: Iterable[_Node]) -> list[_Node]:
+        """Visit a macro's body with its variables in scope."""
+        names, body = macros.split_arguments(tree)
+        outer = dict(self.variables)
+        for name, variable in zip(names, variables, strict=True):
+            assert isinstance(name, Name)
+            self.variables[name.name] = variable
+        nodes = [self.visit(part) for part in body]
+        self.variables = outer
+        return nodes
 
-    def scan_cost(self, target: Tree, size: int) -> int:
-        target_type = self.types.get(id(target))
-        if target_type is None or target_type.kind != "list":
-            return _scaled(size, TRAVERSAL)
-        has_strings = target_type.item.kind in ("string", "bytes")
-        return size * (1 + (_scaled(self.member_size(target), TRAVERSAL) if has_strings else 0))
-
-    def replaced_size(self, size: int, old: Tree, old_size: int, new_size: int) -> int:
-        """Return the maximum length of the result of `replace`."""
-        min_old_size = old_size if isinstance(old, Literal) else 0
-        if min_old_size == 0:
-            return min((size + 1) * new_size + size, UNKNOWN)
-        if new_size <= min_old_size:
-            return size
-        return min(math.ceil(size / min_old_size) * new_size, UNKNOWN)
-
-    # --- macros, costed as cel-go expands them ---
-
-    def loop(self, tree: Call, target: Tree) -> int:
-        """Return a comprehension's cost. `all` expands to a loop over `@result && …`, and `map` to `@result + […]`."""
-        names = [argument.name for argument in tree.args[:-1] if isinstance(argument, Name)]
-        bodies = tree.args[len(names) :]
-        name, outer_variables = tree.function, dict(self.variables)
-        cost = self.cost(target)
-        path, iterations = self.paths.get(id(target), ()), self.size(target)
-        is_list = self.type(target) != "map"
-        members = (*path, "@items" if is_list else "@values")
-        keys = (*path, "@indices" if is_list else "@keys")
-        self.variables |= dict(
-            zip(names, (keys, members) if len(names) > 1 else (members if is_list else keys,), strict=False)
-        )
-        body_costs = [self.cost(body) for body in bodies]
-        self.variables = outer_variables
-        filter_cost = body_costs[0] if len(body_costs) > 1 else 0
-        match name:
-            case "all":
-                return cost + 1 + iterations * (body_costs[0] + 3)
-            case "exists":
-                return cost + 1 + iterations * (body_costs[0] + 4)
-            case "exists_one" | "existsOne":
-                return cost + 2 + iterations * (body_costs[0] + 2)
+    def loop(self, tree: Call) -> _Node:
+        """Cost a comprehension as cel-go expands it: `all` to a loop over `@result && …`, `map` to `@result + […]`."""
+        assert tree.target is not None
+        target = self.visit(tree.target)
+        is_list = self.type(tree.target).kind == "list"
+        key = _Node(0, (*target.path, "@indices" if is_list else "@keys"), target.key_size)
+        item = _Node(0, (*target.path, "@items"), target.item_size)
+        names, parts = macros.split_arguments(tree)
+        body = self.body(tree, (key, item) if len(names) > 1 else (item if is_list else key,))
+        once, each = _EXPANSIONS[tree.function]
+        iterations = _bound(target)
+        cost = target.cost + once + iterations * (each + sum(part.cost for part in body))
+        match tree.function:
+            case "sortBy":
+                sorting, size = sort_cost(iterations, self.type(parts[-1]))
+                return _Node(cost + sorting, size=size)
+            case "map" | "transformList":
+                return _Node(cost, size=iterations, item_size=_bound(body[-1]))
             case "filter":
-                self.sizes[id(tree)] = iterations
-                return cost + LIST + 1 + iterations * (body_costs[0] + LIST + 3)
-        self.sizes[id(tree)] = iterations
-        construction = LIST if name in ("map", "sortBy", "transformList") else MAP
-        return cost + construction + 1 + iterations * (filter_cost + body_costs[-1] + construction + 2)
+                item_size = self.size_of(item.path if is_list else key.path)
+                return _Node(cost, size=iterations, item_size=UNKNOWN if item_size is None else item_size)
+            case "transformMap" | "transformMapEntry":
+                return _Node(cost, size=iterations)
+        return _Node(cost)
 
-    def optional(self, tree: Call, target: Tree) -> int:
-        """Return the cost of `x.optMap(v, …)`, which expands to `x.hasValue() ? optional.of(…) : optional.none()`."""
-        variable, outer_variables = tree.args[0], dict(self.variables)
-        cost = self.cost(target)
-        assert isinstance(variable, Name)
-        self.variables[variable.name] = self.paths.get(id(target), ())
-        body_cost = self.cost(tree.args[1])
-        self.variables = outer_variables
-        return 2 * cost + LIST + 3 + body_cost
+    def optional_map(self, tree: Call) -> _Node:
+        """Cost `x.optMap(v, …)`, which expands to `x.hasValue() ? optional.of(…) : optional.none()`."""
+        assert tree.target is not None
+        target = self.visit(tree.target)
+        (body,) = self.body(tree, (_Node(0),))
+        wrapping = 1 if tree.function == "optMap" else 0
+        return _Node(2 * target.cost + LIST + 2 + wrapping + body.cost)

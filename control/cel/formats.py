@@ -1,104 +1,131 @@
-"""The named formats of CEL's `format` library (k8s.io/apiserver/pkg/cel/library/format.go)."""
+"""The named formats of CEL's `format` library (k8s.io/apiserver/pkg/cel/library/format.go).
+
+An expression can read and compare the messages, so they are exactly Kubernetes'.
+"""
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
-from urllib.parse import urlsplit
 
-from control.cel.values import EvaluationError, parse_timestamp
+from control.cel.times import is_date, is_date_time
+from control.cel.urls import request_uri_problem
+from steersman_common.names import DNS_LABEL, LABEL_MAX, SUBDOMAIN_MAX
 
-_LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_LABEL_1035 = "[a-z]([-a-z0-9]*[a-z0-9])?"
-_NAME = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
+Check = Callable[[str], list[str]]
+
+_SUBDOMAIN: Final = rf"{DNS_LABEL}(\.{DNS_LABEL})*"
+_LABEL_1035: Final = "[a-z]([-a-z0-9]*[a-z0-9])?"
+_NAME: Final = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
+_UUID: Final = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}")
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/]+={0,2}")
+_ALPHANUMERIC_ENDS: Final = "and must start and end with an alphanumeric character"
+_NAME_RULE: Final = f"consist of alphanumeric characters, '-', '_' or '.', {_ALPHANUMERIC_ENDS}"
 
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """A named format. `problem` returns why a string does not match it, or None."""
+    """A named format. `problems` returns why a string does not match it."""
 
     name: str
-    problem: Callable[[str], str | None]
+    problems: Check
     CEL = "format"
 
 
-def _matcher(pattern: str, limit: int, message: str) -> Callable[[str], str | None]:
+def _explanation(rule: str, pattern: str, *examples: str) -> str:
+    listed = " or ".join(f"'{example}', " for example in examples)
+    return f"{rule} (e.g. {listed}regex used for validation is '{pattern}')"
+
+
+def _syntax(pattern: str, limit: int, unit: str, rule: str, *examples: str) -> Check:
     compiled = re.compile(pattern)
 
-    def problem(text: str) -> str | None:
-        if len(text) > limit:
-            return f"must be no more than {limit} characters"
-        return None if compiled.fullmatch(text) else f"{message} (regex used for validation is '{pattern}')"
+    def problems(text: str) -> list[str]:
+        messages = []
+        if len(text.encode()) > limit:
+            messages.append(f"must be no more than {limit} {unit}")
+        if not compiled.fullmatch(text):
+            messages.append(_explanation(rule, pattern, *examples))
+        return messages
 
-    return problem
-
-
-def _prefix(problem: Callable[[str], str | None]) -> Callable[[str], str | None]:
-    """Adapt a name check to name prefixes, which may end in a dash."""
-    return lambda text: problem(text[:-1] + "a" if text.endswith("-") else text)
+    return problems
 
 
-_name = _matcher(_NAME, 63, "must consist of alphanumeric characters, '-', '_' or '.'")
-_label = _matcher(
-    _LABEL, 63, "must consist of lower case alphanumeric characters or '-', and start and end alphanumeric"
+_name = _syntax(_NAME, LABEL_MAX, "bytes", f"must {_NAME_RULE}", "MyName", "my.name", "123-abc")
+_label_value = _syntax(
+    f"({_NAME})?",
+    LABEL_MAX,
+    "bytes",
+    f"a valid label must be an empty string or {_NAME_RULE}",
+    "MyValue",
+    "my_value",
+    "12345",
 )
-_label_1035 = _matcher(
-    _LABEL_1035, 63, "must consist of lower case alphanumeric characters or '-', and start with a letter"
+_label_syntax = _syntax(
+    DNS_LABEL,
+    LABEL_MAX,
+    "characters",
+    f"a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', {_ALPHANUMERIC_ENDS}",
+    "my-name",
+    "123-abc",
 )
-_subdomain = _matcher(
-    rf"{_LABEL}(\.{_LABEL})*",
-    253,
-    "must consist of lower case alphanumeric characters, '-' or '.', and start and end alphanumeric",
+_label_1035 = _syntax(
+    _LABEL_1035,
+    LABEL_MAX,
+    "characters",
+    "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, "
+    "and end with an alphanumeric character",
+    "my-name",
+    "abc-123",
+)
+_subdomain = _syntax(
+    _SUBDOMAIN,
+    SUBDOMAIN_MAX,
+    "characters",
+    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', "
+    + _ALPHANUMERIC_ENDS,
+    "example.com",
 )
 
 
-def _qualified(text: str) -> str | None:
+def _label(text: str) -> list[str]:
+    messages = _label_syntax(text)
+    if "." in text and re.fullmatch(_SUBDOMAIN, text):
+        messages[-1] = "must not contain dots"
+    return messages
+
+
+def _prefix(check: Check) -> Check:
+    """Adapt a name check to name prefixes, which may end in a dash. Kubernetes also skips the character before it."""
+    return lambda text: check(text[:-2] + "a" if len(text) > 1 and text.endswith("-") else text)
+
+
+def _qualified(text: str) -> list[str]:
     prefix, slash, name = text.rpartition("/")
-    if slash and (not prefix or _subdomain(prefix)):
-        return "the prefix part must be a DNS subdomain"
-    return _name(name)
+    if "/" in prefix:
+        rule = _explanation(f"a valid label key must {_NAME_RULE}", _NAME, "MyName", "my.name", "123-abc")
+        return [f"{rule} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"]
+    messages = []
+    if slash:
+        messages += [f"prefix part {problem}" for problem in (_subdomain(prefix) if prefix else ["must be non-empty"])]
+    if not name:
+        messages.append("name part must be non-empty")
+    return messages + [f"name part {problem}" for problem in _name(name)]
 
 
-def _label_value(text: str) -> str | None:
-    return None if not text else _name(text)
+def _uri(text: str) -> list[str]:
+    problem = request_uri_problem(text)
+    return [problem] if problem else []
 
 
-def _uri(text: str) -> str | None:
-    try:
-        parts = urlsplit(text)
-    except ValueError as error:
-        return str(error)
-    return None if parts.scheme or text.startswith("/") else "invalid URI for request"
+def _is_base64(text: str) -> bool:
+    return len(text) % 4 == 0 and _BASE64.fullmatch(text) is not None
 
 
-def _uuid(text: str) -> str | None:
-    match = re.fullmatch(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}", text)
-    return None if match else "does not match the UUID format"
-
-
-def _byte(text: str) -> str | None:
-    try:
-        base64.b64decode(text, validate=True)
-    except ValueError:
-        return "invalid base64"
-    return None
-
-
-def _date(text: str) -> str | None:
-    if not re.fullmatch(r"\d{4}-\d{2}-\d{2}", text):
-        return "invalid date"
-    return _time(text)
-
-
-def _time(text: str) -> str | None:
-    try:
-        parse_timestamp(text)
-    except EvaluationError as error:
-        return str(error)
-    return None
+def _requires(is_valid: Callable[[str], object], message: str) -> Check:
+    return lambda text: [] if is_valid(text) else [message]
 
 
 NAMED: Final = {
@@ -113,9 +140,9 @@ NAMED: Final = {
         Format("dns1035LabelPrefix", _prefix(_label_1035)),
         Format("labelValue", _label_value),
         Format("uri", _uri),
-        Format("uuid", _uuid),
-        Format("byte", _byte),
-        Format("date", _date),
-        Format("datetime", _time),
+        Format("uuid", _requires(_UUID.fullmatch, "does not match the UUID format")),
+        Format("byte", _requires(_is_base64, "invalid base64")),
+        Format("date", _requires(is_date, "invalid date")),
+        Format("datetime", _requires(is_date_time, "invalid datetime")),
     )
 }

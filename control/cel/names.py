@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from control.cel.syntax import RESERVED
+from control.cel.syntax import KEYWORDS, RESERVED
+
+
+def is_reserved(name: str) -> bool:
+    return name in KEYWORDS or name in RESERVED
 
 
 def escaped(name: str) -> str | None:
     """Escape a property name for CEL (`a__dot__b`, `__namespace__`). Return None if it cannot become an identifier."""
-    if name in ("true", "false", "null", "in") or name in RESERVED:
+    if is_reserved(name):
         return f"__{name}__"
     result = (
         name.replace("__", "__underscores__").replace(".", "__dot__").replace("-", "__dash__").replace("/", "__slash__")
@@ -18,11 +22,7 @@ def escaped(name: str) -> str | None:
 def unescaped(name: str) -> str:
     """Return the property name for an escaped identifier."""
     inner = name[2:-2]
-    if (
-        name.startswith("__")
-        and name.endswith("__")
-        and (inner in RESERVED or inner in ("true", "false", "null", "in"))
-    ):
+    if name.startswith("__") and name.endswith("__") and is_reserved(inner):
         return inner
     result = name.replace("__dot__", ".").replace("__dash__", "-").replace("__slash__", "/")
     return result.replace("__underscores__", "__")

@@ -16,6 +16,7 @@ from control.cel.values import EvaluationError
 CACHED_PATTERNS: Final = 4096
 CACHED_INSTRUCTIONS: Final = 4_000_000  # about 100 MB at most; the patterns of a typical CRD have a thousand
 REFUSED_SIZE: Final = 500_000  # the instructions that RE2 compiles before it rejects a pattern as too large
+_TOO_LARGE: Final = "pattern too large"
 
 
 class _Cache:
@@ -35,15 +36,23 @@ class _Cache:
         return entry
 
 
-def _compile(pattern: str) -> tuple[Any, int]:
-    """Return the compiled pattern or the reason why it is invalid, and its size."""
+def _options() -> Any:
     options = re2.Options()
     options.log_errors = False
+    return options
+
+
+def _reason(error: Exception) -> str:
+    return error.args[0].decode(errors="replace") if isinstance(error.args[0], bytes) else str(error.args[0])
+
+
+def _compile(pattern: str) -> tuple[Any, int]:
+    """Return the compiled pattern or the reason why it is invalid, and its size."""
     try:
-        compiled = re2.compile(pattern, options=options)
+        compiled = re2.compile(pattern, options=_options())
     except re2.error as error:
-        reason = error.args[0].decode(errors="replace") if isinstance(error.args[0], bytes) else str(error.args[0])
-        return reason, REFUSED_SIZE if reason.startswith("pattern too large") else len(pattern)
+        reason = _reason(error)
+        return reason, REFUSED_SIZE if reason.startswith(_TOO_LARGE) else len(pattern)
     re2.purge()  # the library's own cache is bounded by count alone
     return compiled, max(compiled.programsize, len(pattern))
 
@@ -62,3 +71,15 @@ def regex(pattern: str) -> Any:
 def pattern_size(pattern: str) -> int:
     """Return the cost of compiling a pattern, in RE2 instructions. An invalid pattern has a cost too."""
     return _CACHE.get(pattern)[1]
+
+
+def syntax_problem(pattern: str) -> str | None:
+    """Return why a pattern cannot be parsed, or None. This is cheap, because RE2 gets no memory to compile it."""
+    options = _options()
+    options.max_mem = 1
+    try:
+        re2.compile(pattern, options=options)
+    except re2.error as error:
+        if not _reason(error).startswith(_TOO_LARGE):
+            return f"error parsing regexp: {_reason(error)}"
+    return None

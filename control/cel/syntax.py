@@ -18,6 +18,7 @@ SOURCE_LIMIT: Final = 16 << 10  # characters; a long rule in Kubernetes itself h
 DEPTH_LIMIT: Final = 50  # levels; each takes some ten frames of Python's stack
 DIGIT_LIMIT: Final = 20  # the digits of the largest uint64; checked first, because `int` refuses very long strings
 
+KEYWORDS: Final = frozenset(("true", "false", "null", "in"))
 RESERVED: Final = frozenset(
     "as break const continue else for function if import let loop package namespace return var void while".split()  # noqa: SIM905
 )
@@ -133,11 +134,11 @@ class _Token:
     value: Any = None
 
 
-def parse(source: str) -> Tree:
-    """Parse an expression. Raises CompileError."""
+def parse(source: str, *, strict: bool = False) -> Tree:
+    """Parse an expression. `strict` refuses syntax that only stored expressions may have. Raises CompileError."""
     if len(source) > SOURCE_LIMIT:
         raise CompileError("", 0, f"the expression has {len(source)} characters: at most {SOURCE_LIMIT} are accepted")
-    parser = _Parser(source)
+    parser = _Parser(source, strict)
     try:
         tree = parser.expression()
     except RecursionError:
@@ -210,9 +211,19 @@ def _string(source: str, start: int, opening: str) -> tuple[str | bytes, int]:
     return (bytes(octets) if is_bytes else "".join(characters)), position + len(quote)
 
 
+def _balanced(function: str, terms: list[tuple[int, Tree]]) -> Tree:
+    """Join terms with an associative operator. Each term comes with the position of the operator before it."""
+    if len(terms) == 1:
+        return terms[0][1]
+    middle = (len(terms) + 1) // 2
+    halves = _balanced(function, terms[:middle]), _balanced(function, terms[middle:])
+    return Call(terms[middle][0], function, None, halves)
+
+
 class _Parser:
-    def __init__(self, source: str) -> None:
+    def __init__(self, source: str, strict: bool) -> None:
         self.source = source
+        self.strict = strict
         self.tokens = _tokens(source)
         self.cursor = 0
         self.depth = 0
@@ -266,6 +277,8 @@ class _Parser:
         """Parse left-associative operators of one precedence level. `LEVELS` starts with the lowest precedence."""
         if level == len(self.LEVELS):
             return self.unary()
+        if self.LEVELS[level] in (("||",), ("&&",)):
+            return self.logical(level)
         left = self.binary(level + 1)
         chained = 0
         while self.is_op(*self.LEVELS[level]) or (level == 2 and self.token.kind == "name" and self.token.text == "in"):
@@ -279,6 +292,14 @@ class _Parser:
                     self.source, operator.position, f"expression recursion limit exceeded: {DEPTH_LIMIT}"
                 )
         return left
+
+    def logical(self, level: int) -> Tree:
+        """Parse a chain of `&&` or of `||` into a balanced tree, so that a long chain does not nest deeply."""
+        operator = self.LEVELS[level][0]
+        terms = [(self.token.position, self.binary(level + 1))]
+        while self.is_op(operator):
+            terms.append((self.next().position, self.binary(level + 1)))
+        return _balanced(f"_{operator}_", terms)
 
     def unary(self) -> Tree:
         operators = []
@@ -320,6 +341,10 @@ class _Parser:
             token = self.next()
             if token.kind not in ("name", "quoted"):
                 raise CompileError(self.source, token.position, "Syntax error: expected a field name")
+            if self.strict and token.kind == "name" and token.text in KEYWORDS:
+                raise CompileError(
+                    self.source, token.position, f"Syntax error: '{token.text}' is a keyword, not a field name"
+                )
             if self.is_op("(") and not optional and token.kind == "name":
                 position = self.next().position
                 tree = Call(position, token.text, tree, self.arguments(")"))
@@ -333,6 +358,8 @@ class _Parser:
             args.append(self.expression())
             if not self.take(","):
                 break
+            if self.strict and self.is_op(end):
+                raise CompileError(self.source, self.token.position, "Syntax error: expected an argument after ','")
         self.expect(end)
         return tuple(args)
 

@@ -6,7 +6,9 @@ The messages are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), be
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from contextlib import contextmanager
 from typing import Any
 
@@ -46,6 +48,27 @@ def format_value(value: Any) -> str:
 
 class StricterCause(Cause):
     """A violation of a rule that a released version did not have."""
+
+
+def added_causes(causes: Sequence[Cause], existing: Sequence[Cause]) -> list[Cause]:
+    """Return the errors that an update adds. An error of a `stricter` rule is not new if it only moved in a list."""
+    unchanged = set(causes).intersection(existing)
+    movable = Counter(
+        _without_indexes(cause) for cause in existing if isinstance(cause, StricterCause) and cause not in unchanged
+    )
+    added = []
+    for cause in causes:
+        if cause in unchanged:
+            continue
+        if movable[_without_indexes(cause)] > 0:
+            movable[_without_indexes(cause)] -= 1
+        else:
+            added.append(cause)
+    return added
+
+
+def _without_indexes(cause: Cause) -> tuple[str, str]:
+    return re.sub(r"\[\d+\]", "[]", cause.field), cause.message
 
 
 class TooManyErrors(Exception):  # noqa: N818

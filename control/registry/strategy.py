@@ -18,7 +18,7 @@ from control.registry import metadata, unsupported
 from control.registry.codec import copy
 from control.registry.context import IGNORE, Context
 from control.registry.documents import copy_fields, overwrite
-from control.registry.fielderrors import ErrorList, TooManyErrors
+from control.registry.fielderrors import ErrorList, TooManyErrors, added_causes
 from control.registry.resources import Resource, spec_of
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request, conflict
@@ -126,8 +126,7 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
         return  # an unchanged object cannot have a new error
     causes = _validation_errors(resource, document)
     if causes:
-        existing = set(_existing_errors(resource, old))
-        errors.causes += [cause for cause in causes if cause not in existing]
+        errors.causes += added_causes(causes, _existing_errors(resource, old))
     metadata.validate_update(meta, old["metadata"], errors)
     resource.validate_update(document, old, errors)
 

@@ -17,7 +17,7 @@ from steersman.document import Document
 def values_of(
     context: ApiContext, request: Request, view: View, sent: Resource, params: Document | None = None
 ) -> dict[str, Any]:
-    """Return the variables' values. `control.registry.policies.compiled` has their types.
+    """Return the variables' values. `control.registry.policies.environment` has their types.
 
     `sent` is the resource in the version that the client requested.
     """

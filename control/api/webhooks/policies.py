@@ -4,7 +4,7 @@ A ValidatingAdmissionPolicy does not change the object. Its binding's actions de
 Deny refuses, Warn sends the client a warning, Audit is noted in the audit log. An expression that can't be evaluated is
 a failed validation, too, unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object
 before it is validated, as mutating webhooks do, and before them. All expressions of a policy share a budget of steps
-for each request (`control.registry.policies.compiled`).
+for each request (`control.registry.policies.evaluation`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
 from control.registry.patches import json_patch
-from control.registry.policies.compiled import CompiledPolicy, Failure, changes, compile_policy, evaluate
+from control.registry.policies.compiled import CompiledPolicy, compile_policy
+from control.registry.policies.evaluation import Failure, evaluate, mutate
 from control.registry.selectors import parsed
 from steersman.document import Document
 from steersman.errors import REASONS, ApiError, Cause
@@ -101,7 +102,7 @@ class Policies:
             return False
         for params in await self._parameters(policy, request):
             values = values_of(self._context, versioned, view, request.resource, params)
-            failure = changes(policy.compiled, values, partial(_patched, versioned))
+            failure = mutate(policy.compiled, values, partial(_patched, versioned))
             if failure is not None:
                 _refuse(policy, request, failure)
         await versions.change(request, versioned, versioned.subject)
@@ -123,13 +124,13 @@ class Policies:
                 audit.annotate(FAILURES, registry.text(audited))
 
     def _evaluate(self, policy: _BoundPolicy, request: Request, values: Document, audited: list[Document]) -> None:
-        applies, failures, annotations = evaluate(policy.compiled, values)
-        if not applies:
-            return
-        for key, value in annotations.items():
+        evaluation = evaluate(policy.compiled, values)
+        for key, value in evaluation.annotations.items():
             audit.append(f"{policy.name}/{key}", value)
-        for failure in failures:
+        for failure in evaluation.failures:
             self._apply_actions(policy, request, failure, audited)
+        for failure in evaluation.annotation_errors:
+            _refuse(policy, request, failure)
 
     def _apply_actions(self, policy: _BoundPolicy, request: Request, failure: Failure, audited: list[Document]) -> None:
         """Apply the binding's validation actions to a failure.
@@ -189,6 +190,11 @@ class Policies:
                 problem = "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
                 _refuse(policy, request, Failure(problem, broken=True))
                 return []
+        elif reference.get("namespace"):
+            request.warnings.append(
+                f"binding '{policy.binding}' fails in Kubernetes, because {resource.kind} has no namespace: remove "
+                "spec.paramRef.namespace"
+            )
         store = self._context.store
         parameters: list[Document | None]
         if reference.get("name"):
@@ -249,7 +255,7 @@ def _refuse(policy: _BoundPolicy, request: Request, failure: Failure) -> None:
 def _refusal(policy: _BoundPolicy, request: Request, failure: Failure) -> ApiError:
     message = f"{policy.kind} '{policy.name}' with binding '{policy.binding}' denied request: {failure.message}"
     resource = request.resource
-    reason = "Forbidden" if failure.broken else failure.reason
+    reason = "Forbidden" if policy.kind == MUTATING_POLICIES.kind else failure.reason
     return ApiError(
         reason if reason in REASONS else "Invalid",
         f'{resource.qualified} "{request.name}" is forbidden: {message}',

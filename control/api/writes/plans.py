@@ -120,14 +120,14 @@ class Change(Write):
             warnings += registry.prepare_create(resource, document, facts)
         except ApiError as error:
             warnings += await self._excuse(error, resource, document)
+        if entries:
+            document["metadata"]["managedFields"] = entries
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._webhook_responses)
         self._check_admitted()
         if not self._dry_run:
             warnings += unsupported.without_controller(resource)
-        if entries:
-            document["metadata"]["managedFields"] = entries
         name = document["metadata"]["name"]
         key = resource.key(namespace, name)
         existing = await context.store.get(key)

@@ -4,16 +4,29 @@ Each module registers its overloads when it is imported. A function that scans a
 budget for its length.
 """
 
-from control.cel.library import conversions, kubernetes, lists, operators, strings, times
+from control.cel.library import (
+    conversions,
+    formatting,
+    kubernetes,
+    lists,
+    operators,
+    quantities,
+    semver,
+    strings,
+    times,
+)
 from control.cel.library.overloads import FUNCTIONS, Overload
 
 __all__ = [
     "FUNCTIONS",
     "Overload",
     "conversions",
+    "formatting",
     "kubernetes",
     "lists",
     "operators",
+    "quantities",
+    "semver",
     "strings",
     "times",
 ]

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import math
-from typing import Any
+import re
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any, Final
 
 from control.cel.library.overloads import NUMBERS, add, method
+from control.cel.times import SECOND_NS, Timestamp, parse_date_or_timestamp, parse_duration, parse_timestamp
 from control.cel.types import (
     BOOL,
     BYTES,
@@ -16,27 +19,22 @@ from control.cel.types import (
     INT,
     STRING,
     TIMESTAMP,
-    TYPE,
     UINT,
     K,
     T,
+    Type,
     V,
     list_of,
     map_of,
     type_of,
 )
-from control.cel.values import (
-    INT_MAX,
-    INT_MIN,
-    EvaluationError,
-    UInt,
-    checked_int,
-    checked_uint,
-    duration_text,
-    parse_duration,
-    parse_timestamp,
-    timestamp_text,
-)
+from control.cel.values import INT_MAX, INT_MIN, EvaluationError, UInt, checked_int, checked_uint
+
+_INTEGER: Final = re.compile(r"([+-]?)([0-9]+)")
+_DECIMAL: Final = re.compile(r"[+-]?[0-9_.][-+0-9_.eE]*")
+_HEXADECIMAL: Final = re.compile(r"[+-]?0[xX][0-9a-fA-F.]+[pP][+-]?[0-9]+")
+_NON_FINITE: Final = re.compile(r"nan|[+-]?inf(inity)?", re.IGNORECASE | re.ASCII)
+_DIGIT_LIMIT: Final = 21  # more than a uint64 has, and few enough for `int`
 
 for _type in (STRING, BYTES, list_of(T), map_of(K, V)):
     add("size", (_type,), INT, len)
@@ -53,32 +51,45 @@ def _int_of_double(value: float) -> int:
     return int(value)
 
 
+def _uint_of_double(value: float) -> UInt:
+    if not math.isfinite(value) or value < 0:
+        raise EvaluationError("unsigned integer overflow")
+    return checked_uint(int(value))
+
+
 def _int_of_text(text: str) -> int:
-    digits = text.removeprefix("-").removeprefix("+")
-    if not (digits.isascii() and digits.isdigit()) or len(digits) > 25:
+    match = _INTEGER.fullmatch(text)
+    if match is None:
         raise EvaluationError(f'strconv.ParseInt: parsing "{text[:60]}": invalid syntax')
-    return checked_int(int(text))
+    return checked_int(int(match[1] + (match[2].lstrip("0")[:_DIGIT_LIMIT] or "0")))
 
 
 def _uint_of_text(text: str) -> UInt:
-    if not (text.isascii() and text.isdigit()) or len(text) > 25:
+    if not (text.isascii() and text.isdigit()):
         raise EvaluationError(f'strconv.ParseUint: parsing "{text[:60]}": invalid syntax')
-    return checked_uint(int(text))
+    return checked_uint(int(text.lstrip("0")[:_DIGIT_LIMIT] or "0"))
 
 
 def _double_of_text(text: str) -> float:
-    try:
-        if "_" in text or text != text.strip():
-            raise ValueError
+    if _NON_FINITE.fullmatch(text):
         return float(text)
-    except ValueError:
-        raise EvaluationError(f'strconv.ParseFloat: parsing "{text[:60]}": invalid syntax') from None
+    with suppress(ValueError, OverflowError):
+        if _HEXADECIMAL.fullmatch(text):
+            return float.fromhex(text)
+        if _DECIMAL.fullmatch(text) and math.isfinite(value := float(text)):
+            return value
+    raise EvaluationError(f'strconv.ParseFloat: parsing "{text[:60]}": invalid syntax')
 
 
 def text_of_double(value: float) -> str:
-    if math.isfinite(value) and value == int(value) and abs(value) < 1e21:
-        return str(int(value))
-    return repr(value).replace("inf", "+Inf" if value > 0 else "Inf").replace("nan", "NaN")
+    """Format a double as Go's `%g` does: with the fewest digits, and with an exponent from one million on."""
+    if not math.isfinite(value):
+        return "NaN" if math.isnan(value) else f"{value:+}".title()
+    shortest = Decimal(repr(value)).normalize()
+    exponent = shortest.adjusted()
+    if -4 <= exponent < 6:
+        return f"{shortest:f}"
+    return f"{shortest.scaleb(-exponent):f}e{exponent:+03d}"
 
 
 def text_of_bytes(value: bytes) -> str:
@@ -100,21 +111,15 @@ def _bool_of_text(text: str) -> bool:
     return _BOOLEANS[text]
 
 
-def _time_of(seconds: int) -> dt.datetime:
-    try:
-        return dt.datetime.fromtimestamp(seconds, dt.UTC)
-    except (OverflowError, ValueError, OSError):
-        raise EvaluationError("timestamp overflow") from None
-
-
 add("int", (INT,), INT, _identity)
 add("int", (UINT,), INT, lambda a: checked_int(int(a)))
 add("int", (DOUBLE,), INT, _int_of_double)
 add("int", (STRING,), INT, _int_of_text)
-add("int", (TIMESTAMP,), INT, lambda a: int(a.timestamp()))
+add("int", (TIMESTAMP,), INT, lambda a: a.nanoseconds // SECOND_NS)
+add("int", (DURATION,), INT, lambda a: a.nanoseconds)
 add("uint", (UINT,), UINT, _identity)
 add("uint", (INT,), UINT, checked_uint)
-add("uint", (DOUBLE,), UINT, lambda a: checked_uint(_int_of_double(a)))
+add("uint", (DOUBLE,), UINT, _uint_of_double)
 add("uint", (STRING,), UINT, _uint_of_text)
 for _type in NUMBERS:
     add("double", (_type,), DOUBLE, float)
@@ -125,16 +130,17 @@ add("string", (INT,), STRING, str)
 add("string", (UINT,), STRING, lambda a: str(int(a)))
 add("string", (DOUBLE,), STRING, text_of_double)
 add("string", (BYTES,), STRING, text_of_bytes)
-add("string", (TIMESTAMP,), STRING, timestamp_text)
-add("string", (DURATION,), STRING, duration_text)
+add("string", (TIMESTAMP,), STRING, str)
+add("string", (DURATION,), STRING, str)
 add("bytes", (BYTES,), BYTES, _identity)
 add("bytes", (STRING,), BYTES, lambda a: a.encode())
 add("bool", (BOOL,), BOOL, _identity)
 add("bool", (STRING,), BOOL, _bool_of_text)
 add("dyn", (T,), DYN, _identity)
-add("type", (T,), TYPE, type_of)
+add("type", (T,), Type("type", (T,)), type_of)
+add("timestamp", (STRING,), TIMESTAMP, parse_date_or_timestamp, stored_only=True)
 add("timestamp", (STRING,), TIMESTAMP, parse_timestamp)
 add("timestamp", (TIMESTAMP,), TIMESTAMP, _identity)
-add("timestamp", (INT,), TIMESTAMP, _time_of)
+add("timestamp", (INT,), TIMESTAMP, lambda seconds: Timestamp(seconds * SECOND_NS))
 add("duration", (STRING,), DURATION, parse_duration)
 add("duration", (DURATION,), DURATION, _identity)

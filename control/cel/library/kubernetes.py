@@ -1,110 +1,45 @@
-"""Kubernetes' own types: URLs, quantities, semantic versions, addresses, named formats, keys of JSON patches."""
+"""Kubernetes' own types: URLs, addresses, named formats, keys of JSON patches."""
 
 from __future__ import annotations
 
 import ipaddress
-from typing import Any
-from urllib.parse import parse_qs, urlsplit
+import re
+from typing import Any, Final
 
 from control.cel import formats
+from control.cel.budget import charge
 from control.cel.library.overloads import add, is_convertible, method
-from control.cel.types import (
-    BOOL,
-    CIDR,
-    DOUBLE,
-    FORMAT,
-    INT,
-    IP,
-    QUANTITY,
-    SEMVER,
-    STRING,
-    URL,
-    list_of,
-    map_of,
-    optional_of,
-)
-from control.cel.values import INT_MAX, INT_MIN, NONE, Cidr, EvaluationError, Ip, Optional, Quantity, Url, parse_semver
-from steersman import quantity as quantities
+from control.cel.types import BOOL, CIDR, FORMAT, INT, IP, STRING, URL, list_of, map_of, optional_of
+from control.cel.urls import Url, parse_url, request_uri_problem
+from control.cel.values import NONE, Cidr, EvaluationError, Ip, Optional
+
+_PREFIX_LENGTH: Final = re.compile(r"0|[1-9][0-9]{0,2}")
 
 # --- URLs ---
 
 
 def _url(text: str) -> Url:
     try:
-        parts = urlsplit(text)
-        _ = parts.port
+        return parse_url(text)
     except ValueError as error:
         raise EvaluationError(f"URL parse error during conversion from string: {error}") from None
-    if not (parts.scheme or text.startswith("/")) or any(c.isspace() for c in text):
-        raise EvaluationError(
-            f'URL parse error during conversion from string: parse "{text[:100]}": invalid URI for request'
-        )
-    return Url(parts)
-
-
-def _host(url: Url) -> str:
-    return url.parts.netloc.rpartition("@")[2]
 
 
 add("url", (STRING,), URL, _url)
-add("isURL", (STRING,), BOOL, is_convertible(_url))
-method("getScheme", (URL,), STRING, lambda u: u.parts.scheme)
-method("getHost", (URL,), STRING, _host)
-method("getHostname", (URL,), STRING, lambda u: u.parts.hostname or "")
-method("getPort", (URL,), STRING, lambda u: str(u.parts.port) if u.parts.port is not None else "")
-method("getEscapedPath", (URL,), STRING, lambda u: u.parts.path)
-method("getQuery", (URL,), map_of(STRING, list_of(STRING)), lambda u: parse_qs(u.parts.query, keep_blank_values=True))
-
-
-# --- quantities ---
-
-
-def _quantity(text: str) -> Quantity:
-    try:
-        return Quantity(quantities.parse(text))
-    except (ValueError, ArithmeticError):
-        raise EvaluationError(
-            "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-        ) from None
-
-
-def _as_integer(value: Quantity) -> int:
-    if not INT_MIN <= value.value <= INT_MAX or value.value != int(value.value):
-        raise EvaluationError("cannot convert value to integer")
-    return int(value.value)
-
-
-def _sign(value: Any) -> int:
-    return int(value > 0) - int(value < 0)
-
-
-add("quantity", (STRING,), QUANTITY, _quantity)
-add("isQuantity", (STRING,), BOOL, is_convertible(_quantity))
-method("sign", (QUANTITY,), INT, lambda q: _sign(q.value))
-method("isInteger", (QUANTITY,), BOOL, is_convertible(_as_integer))
-method("asInteger", (QUANTITY,), INT, _as_integer)
-method("asApproximateFloat", (QUANTITY,), DOUBLE, lambda q: float(q.value))
-method("add", (QUANTITY, QUANTITY), QUANTITY, lambda a, b: Quantity(a.value + b.value))
-method("add", (QUANTITY, INT), QUANTITY, lambda a, b: Quantity(a.value + b))
-method("sub", (QUANTITY, QUANTITY), QUANTITY, lambda a, b: Quantity(a.value - b.value))
-method("sub", (QUANTITY, INT), QUANTITY, lambda a, b: Quantity(a.value - b))
-method("isLessThan", (QUANTITY, QUANTITY), BOOL, lambda a, b: a.value < b.value)
-method("isGreaterThan", (QUANTITY, QUANTITY), BOOL, lambda a, b: a.value > b.value)
-method("compareTo", (QUANTITY, QUANTITY), INT, lambda a, b: _sign(a.value - b.value))
-
-
-# --- versions ---
-
-
-add("semver", (STRING,), SEMVER, parse_semver)
-add("semver", (STRING, BOOL), SEMVER, lambda text, normalize: parse_semver(text, normalize=normalize))
-add("isSemver", (STRING,), BOOL, is_convertible(parse_semver))
-add("isSemver", (STRING, BOOL), BOOL, is_convertible(lambda text, normalize: parse_semver(text, normalize=normalize)))
-for _index, _name in enumerate(("major", "minor", "patch")):
-    method(_name, (SEMVER,), INT, lambda version, index=_index: version.numbers[index])
-method("isLessThan", (SEMVER, SEMVER), BOOL, lambda a, b: a < b)
-method("isGreaterThan", (SEMVER, SEMVER), BOOL, lambda a, b: b < a)
-method("compareTo", (SEMVER, SEMVER), INT, lambda a, b: int(b < a) - int(a < b))
+add("isURL", (STRING,), BOOL, lambda text: request_uri_problem(text) is None)
+method("getScheme", (URL,), STRING, lambda url: url.scheme)
+method("getHost", (URL,), STRING, lambda url: url.host)
+method("getHostname", (URL,), STRING, lambda url: url.host_and_port()[0])
+method("getPort", (URL,), STRING, lambda url: url.host_and_port()[1])
+method("getEscapedPath", (URL,), STRING, lambda url: url.escaped_path)
+add(
+    "getQuery",
+    (URL,),
+    map_of(STRING, list_of(STRING)),
+    Url.parameters,
+    method=True,
+    sized=lambda frame, url: charge(frame, url.query),
+)
 
 
 # --- addresses ---
@@ -123,13 +58,21 @@ def _ip(text: str) -> Ip:
 
 
 def _cidr(text: str) -> Cidr:
+    invalid = EvaluationError(f'network address parse error during conversion from string: "{text[:60]}"')
+    address, _, length = text.partition("/")
+    if not _PREFIX_LENGTH.fullmatch(length):
+        raise invalid
     try:
-        if "/" not in text:
-            raise ValueError
-        interface = ipaddress.ip_interface(text)
+        return Cidr(ipaddress.ip_network(text, strict=False), _ip(address).address)
     except ValueError:
-        raise EvaluationError(f'network address parse error during conversion from string: "{text[:60]}"') from None
-    return Cidr(interface.network, interface.ip)
+        raise invalid from None
+
+
+def _is_link_local_multicast(ip: Ip) -> bool:
+    octets: bytes = ip.address.packed
+    if ip.address.version == 4:
+        return octets[:3] == bytes((224, 0, 0))
+    return octets[0] == 0xFF and octets[1] & 0x0F == 2
 
 
 def _covers(cidr: Cidr, other: Any) -> bool:
@@ -147,12 +90,7 @@ add("ip.isCanonical", (STRING,), BOOL, lambda text: str(_ip(text).address) == te
 method("family", (IP,), INT, lambda ip: ip.address.version)
 method("isUnspecified", (IP,), BOOL, lambda ip: ip.address.is_unspecified)
 method("isLoopback", (IP,), BOOL, lambda ip: ip.address.is_loopback)
-method(
-    "isLinkLocalMulticast",
-    (IP,),
-    BOOL,
-    lambda ip: ip.address in ipaddress.ip_network("224.0.0.0/24" if ip.address.version == 4 else "ff02::/16"),
-)
+method("isLinkLocalMulticast", (IP,), BOOL, _is_link_local_multicast)
 method("isLinkLocalUnicast", (IP,), BOOL, lambda ip: ip.address.is_link_local)
 method(
     "isGlobalUnicast",
@@ -189,8 +127,8 @@ def _named_format(name: str) -> Optional:
 
 
 def _format_problems(named_format: formats.Format, text: str) -> Optional:
-    problem = named_format.problem(text)
-    return NONE if problem is None else Optional(True, [problem])
+    problems = named_format.problems(text)
+    return Optional(True, problems) if problems else NONE
 
 
 add("format.named", (STRING,), optional_of(FORMAT), _named_format)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Any
 
 from control.cel.budget import contains
 from control.cel.library.overloads import NUMBERS, add
 from control.cel.types import BOOL, BYTES, DOUBLE, DURATION, INT, STRING, TIMESTAMP, UINT, K, T, V, list_of, map_of
-from control.cel.values import EvaluationError, UInt, checked_int, checked_uint
+from control.cel.values import INT_MIN, EvaluationError, UInt, checked_int, checked_uint
 
 
 def _divide(left: int, right: int) -> int:
@@ -33,18 +34,19 @@ def _divide_double(left: float, right: float) -> float:
     return left / right
 
 
-def _add_times(left: Any, right: Any) -> Any:
-    try:
-        return left + right
-    except OverflowError:
-        raise EvaluationError("timestamp overflow") from None
+def _modulo_int(left: int, right: int) -> int:
+    if left == INT_MIN and right == -1:
+        raise EvaluationError("integer overflow")
+    return _modulo(left, right)
 
 
-def _subtract_times(left: Any, right: Any) -> Any:
-    try:
-        return left - right
-    except OverflowError:
-        raise EvaluationError("timestamp overflow") from None
+def _as_doubles(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+    def run(left: Any, right: Any) -> bool:
+        if math.isnan(left) or math.isnan(right):
+            raise EvaluationError("NaN values cannot be ordered")
+        return compare(float(left), float(right))
+
+    return run
 
 
 for _name, _int, _uint, _double in (
@@ -56,17 +58,11 @@ for _name, _int, _uint, _double in (
     add(_name, (INT, INT), INT, _int, sized=None)
     add(_name, (UINT, UINT), UINT, _uint, sized=None)
     add(_name, (DOUBLE, DOUBLE), DOUBLE, _double, sized=None)
-add("_%_", (INT, INT), INT, _modulo, sized=None)
+add("_%_", (INT, INT), INT, _modulo_int, sized=None)
 add("_%_", (UINT, UINT), UINT, lambda a, b: UInt(_modulo(a, b)), sized=None)
 add("_+_", (STRING, STRING), STRING, lambda a, b: a + b)
 add("_+_", (BYTES, BYTES), BYTES, lambda a, b: a + b)
 add("_+_", (list_of(T), list_of(T)), list_of(T), lambda a, b: a + b)
-add("_+_", (TIMESTAMP, DURATION), TIMESTAMP, _add_times)
-add("_+_", (DURATION, TIMESTAMP), TIMESTAMP, lambda a, b: _add_times(b, a))
-add("_+_", (DURATION, DURATION), DURATION, _add_times)
-add("_-_", (TIMESTAMP, TIMESTAMP), DURATION, _subtract_times)
-add("_-_", (TIMESTAMP, DURATION), TIMESTAMP, _subtract_times)
-add("_-_", (DURATION, DURATION), DURATION, _subtract_times)
 add("-_", (INT,), INT, lambda a: checked_int(-a))
 add("-_", (DOUBLE,), DOUBLE, lambda a: -a)
 add("!_", (BOOL,), BOOL, lambda a: not a)
@@ -78,7 +74,13 @@ for _name, _compare in (
 ):
     for _left in NUMBERS:
         for _right in NUMBERS:
-            add(_name, (_left, _right), BOOL, _compare, sized=None)
+            add(
+                _name,
+                (_left, _right),
+                BOOL,
+                _as_doubles(_compare) if DOUBLE in (_left, _right) else _compare,
+                sized=None,
+            )
     for _left in (STRING, BYTES, BOOL, TIMESTAMP, DURATION):
         add(_name, (_left, _left), BOOL, _compare)
 add("@in", (T, list_of(T)), BOOL, lambda frame, item, container: contains(frame, container, item), metered=True)

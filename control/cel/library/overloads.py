@@ -19,6 +19,7 @@ class Overload:
         method: whether it is called on its first parameter.
         sized: charges the frame before the call, for functions whose work grows with their arguments.
         metered: the function takes the frame as its first argument, and charges it as it works.
+        stored_only: new expressions may not use it (see `program`). If it replaces another overload, it comes first.
     """
 
     params: tuple[Type, ...]
@@ -27,6 +28,7 @@ class Overload:
     method: bool = False
     sized: Callable[..., None] | None = None
     metered: bool = False
+    stored_only: bool = False
 
 
 NUMBERS: Final = (INT, UINT, DOUBLE)
@@ -42,9 +44,12 @@ def add(
     method: bool = False,
     sized: Callable[..., None] | None = charge,
     metered: bool = False,
+    stored_only: bool = False,
 ) -> None:
     """Register an overload of a function."""
-    FUNCTIONS.setdefault(name, []).append(Overload(tuple(params), result, function, method, sized, metered))
+    FUNCTIONS.setdefault(name, []).append(
+        Overload(tuple(params), result, function, method, sized, metered, stored_only)
+    )
 
 
 def method(name: str, params: Sequence[Type], result: Type, function: Callable[..., Any]) -> None:

@@ -25,7 +25,12 @@ ADVICE: Final = (
 
 def check_costs(rules: Rules | None, path: str, errors: ErrorList) -> None:
     """Report each rule whose estimated cost exceeds its budget, and a schema whose total does."""
-    costs = list(_costs(rules, path, 1)) if rules is not None else []
+    if rules is not None:
+        with errors.stricter():  # earlier releases estimated some rules lower
+            _report(list(_costs(rules, path, 1)), path, errors)
+
+
+def _report(costs: list[tuple[str, int]], path: str, errors: ErrorList) -> None:
     for rule_path, cost in costs:
         if cost > RULE_BUDGET:
             errors.forbidden(rule_path, f"estimated rule cost exceeds budget by factor of {_factor(cost, RULE_BUDGET)}")

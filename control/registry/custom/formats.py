@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from control import cel
-from control.cel.values import parse_duration_format
+from control.cel.times import is_date_time, parse_duration_format
 from control.registry import formats as names
 
 HOST_MAX: Final = 255  # bytes of a host name
@@ -49,16 +49,10 @@ def _matches(pattern: str) -> Check:
 # --- times ---
 
 _is_date: Final = _parses(dt.date.fromisoformat)
-_is_time: Final = _matches(r"([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d+)?(z|[+-]\d\d:\d\d)")
 
 
 def _date(text: str) -> bool:
     return len(text) == len("2006-01-02") and _is_date(text)
-
-
-def _date_time(text: str) -> bool:
-    date, _, time = text.lower().partition("t")
-    return _date(date) and _is_time(time)
 
 
 # --- network addresses ---
@@ -130,7 +124,7 @@ _FORMATS: Final[Mapping[str, Check]] = {
     "byte": lambda text: bool(text) and _parses(lambda encoded: base64.b64decode(encoded, validate=True))(text),
     "cidr": _cidr,
     "date": _date,
-    "datetime": _date_time,
+    "datetime": is_date_time,
     "duration": _parses(parse_duration_format),
     "email": _matches(r"[^@<>]*<[^@\s<>]+@[^@\s<>]+>\s*|\s*[^@\s<>]+@[^@\s<>]+\s*"),
     "hexcolor": _matches(f"#?({_HEX}{{3}}|{_HEX}{{6}})"),

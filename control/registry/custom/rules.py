@@ -8,7 +8,9 @@ object share a budget of steps.
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from control import cel
@@ -16,61 +18,18 @@ from control.cel import types
 from control.cel.costs import SizeOf
 from control.cel.values import NONE, Optional, equal
 from control.registry.custom import jsonpath
+from control.registry.custom.ruletypes import has_type, rule_variables
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.sizes import size_of
 from control.registry.custom.values import list_map_key
+from control.registry.expressions import message_of, report_compile_error, report_refusal
 from control.registry.fielderrors import ErrorList, at, keyed
 
 OBJECT_BUDGET: Final = 2_000_000  # the steps for all rules on one object, which take at most a second
 REASONS: Final = ("FieldValueRequired", "FieldValueForbidden", "FieldValueInvalid", "FieldValueDuplicate")
 _ABSENT: Final = object()
 
-
-def type_of(schema: StructuralSchema, name: str, *, root: bool = False) -> types.Type:
-    """Return the CEL type of the values at a schema node."""
-    if schema.int_or_string:
-        return types.DYN
-    match schema.type:
-        case "string":
-            return {
-                "byte": types.BYTES,
-                "date": types.TIMESTAMP,
-                "date-time": types.TIMESTAMP,
-                "datetime": types.TIMESTAMP,
-                "duration": types.DURATION,
-            }.get(str(schema.raw.get("format")), types.STRING)
-        case "integer":
-            return types.INT
-        case "number":
-            return types.DOUBLE
-        case "boolean":
-            return types.BOOL
-        case "array":
-            item = type_of(schema.items, f"{name}.@idx") if schema.items is not None else types.DYN
-            return types.Type("list", (item,), list_type=schema.list_type, list_keys=schema.list_keys)
-        case "object":
-            if isinstance(schema.extra, StructuralSchema):
-                return types.map_of(types.STRING, type_of(schema.extra, f"{name}.@elem"))
-            if schema.extra is True:
-                return types.map_of(types.STRING, types.DYN)
-            return _object_type(schema, name, root=root)
-    return types.DYN
-
-
-def _object_type(schema: StructuralSchema, name: str, *, root: bool) -> types.Type:
-    fields = {
-        escaped: type_of(child, f"{name}.{property_name}")
-        for property_name, child in schema.properties.items()
-        if (escaped := cel.escaped(property_name)) is not None
-    }
-    if root or schema.embedded:
-        metadata = {"name": types.STRING, "generateName": types.STRING}
-        fields |= {
-            "apiVersion": types.STRING,
-            "kind": types.STRING,
-            "metadata": types.Type("object", name=f"{name}.metadata", fields=metadata),
-        }
-    return types.Type("object", name=name, fields=fields)
+Variables = dict[str, types.Type]
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +59,9 @@ class Rules:
 
     def check(self, value: Any, errors: ErrorList, old: Any = _ABSENT, *, path: str = "") -> None:
         """Run the rules on an object that matches its schema. On an update, `old` is the stored object."""
-        self.run_all(value, old, path, errors, [OBJECT_BUDGET])
+        self.run_all(value, old, path, errors, cel.Budget(OBJECT_BUDGET))
 
-    def run_all(self, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]) -> bool:
+    def run_all(self, value: Any, old: Any, path: str, errors: ErrorList, budget: cel.Budget) -> bool:
         """Run the rules on the value at a path; return whether there is budget for more."""
         if value is None:
             return True
@@ -133,13 +92,13 @@ class Rules:
 
 
 def _run(
-    rule: Rule, schema: StructuralSchema, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]
+    rule: Rule, schema: StructuralSchema, value: Any, old: Any, path: str, errors: ErrorList, budget: cel.Budget
 ) -> bool:
     """Run one rule; return whether there is budget for more."""
     values = {"self": value}
     if rule.uses_old_self:
         if rule.optional_old:
-            values["oldSelf"] = NONE if old is _ABSENT else Optional(True, old)
+            values["oldSelf"] = NONE if old is _ABSENT or old is None else Optional(True, old)
         elif old is _ABSENT or old is None:
             return True
         else:
@@ -147,7 +106,7 @@ def _run(
     elif old is not _ABSENT and equal(value, old):
         return True
     type_name = schema.type or "object"
-    has_full_budget = budget[0] >= cel.BUDGET  # otherwise the object's budget runs out before the rule's own
+    has_full_budget = budget.steps >= cel.BUDGET  # otherwise the object's budget runs out before the rule's own
     text = rule.message or f"failed rule: {rule.text}"
     try:
         if rule.program.run(values, budget) is True:
@@ -163,12 +122,7 @@ def _run(
     except cel.EvaluationError as error:
         errors.invalid(path, type_name, f"{error} evaluating rule: {rule.message or rule.text}")
         return True
-    if rule.message_program is not None:
-        try:
-            result = rule.message_program.run(values, budget)
-            text = result.strip() if isinstance(result, str) and result.strip() and "\n" not in result else text
-        except cel.EvaluationError:
-            pass  # fall back to the rule's own message
+    text = message_of(rule.message_program, values, budget) or text
     error_path = at(path, rule.field_path) if rule.field_path else path
     match rule.reason:
         case "FieldValueRequired":
@@ -201,13 +155,13 @@ def compile_rules(
         return None
     rules = Rules(schema)
     if schema.rules:
-        compiler = _RuleCompiler(
-            schema,
-            type_of(schema, name, root=root),
-            errors,
-            correlated,
-            size_of(schema, root=root) if estimate_cost else None,
-        )
+        sizes = size_of(schema, root=root) if estimate_cost else None
+        compiler = _RuleCompiler(schema, name, root, errors, correlated, sizes)
+        if not has_type(schema):
+            with errors.stricter():
+                errors.forbidden(
+                    f"{path}.x-kubernetes-validations", "rules need a type: declare the type of the values"
+                )
         for index, raw in enumerate(schema.rules):
             rule = compiler.compile(raw, index, at(f"{path}.x-kubernetes-validations", index))
             if rule is not None:
@@ -252,10 +206,12 @@ class _RuleCompiler:
     """Compiles the rules of one schema node."""
 
     schema: StructuralSchema
-    type: types.Type
+    type_name: str
+    root: bool
     errors: ErrorList
     correlated: bool
     size_of: SizeOf | None
+    environments: dict[bool, tuple[Variables, Variables]] = field(default_factory=dict)
 
     def compile(self, raw: dict[str, Any], index: int, path: str) -> Rule | None:
         text, message = str(raw.get("rule", "")), str(raw.get("message", "")).strip()
@@ -263,9 +219,9 @@ class _RuleCompiler:
         if not text.strip():
             self.errors.required(f"{path}.rule", "rule is not specified")
             return None
-        if "\n" in str(raw.get("message", "")):
+        if "\n" in message:
             self.errors.invalid(f"{path}.message", raw["message"], "message must not contain line breaks")
-        if "message" in raw and not message:
+        if raw.get("message") and not message:
             self.errors.invalid(f"{path}.message", raw["message"], "message must be non-empty if specified")
         if "\n" in text.strip() and not message:
             self.errors.required(f"{path}.message", "message must be specified if rule contains line breaks")
@@ -275,14 +231,13 @@ class _RuleCompiler:
         if raw.get("fieldPath"):
             field_path = _field_path(str(raw["fieldPath"]), self.schema, f"{path}.fieldPath", self.errors)
         optional_old = raw.get("optionalOldSelf") is True
-        variables = {"self": self.type, "oldSelf": types.optional_of(self.type) if optional_old else self.type}
-        program = self.program(text, variables, types.BOOL, f"{path}.rule")
+        if len(self.errors.causes) > error_count:
+            return None
+        program = self.program(text, types.BOOL, f"{path}.rule", optional_old)
         message_program = None
-        if raw.get("messageExpression"):
-            message_program = self.program(
-                str(raw["messageExpression"]), variables, types.STRING, f"{path}.messageExpression"
-            )
-        if program is None or len(self.errors.causes) > error_count:
+        if source := raw.get("messageExpression"):
+            message_program = self.program(source, types.STRING, f"{path}.messageExpression", optional_old)
+        if program is None:
             return None
         uses_old_self = "oldSelf" in program.names
         if uses_old_self and not self.correlated:
@@ -293,12 +248,11 @@ class _RuleCompiler:
                 "x-kubernetes-list-type is not map",
             )
             return None
-        if optional_old and not uses_old_self:
-            self.errors.invalid(
-                f"{path}.optionalOldSelf",
-                True,
-                "option is used but oldSelf does not appear in the rule: remove one or the other",
-            )
+        if "optionalOldSelf" in raw and not uses_old_self:
+            with nullcontext() if optional_old else self.errors.stricter():
+                self.errors.invalid(
+                    f"{path}.optionalOldSelf", optional_old, "may not be set if oldSelf is not used in rule"
+                )
         return Rule(
             index,
             text.strip(),
@@ -311,14 +265,24 @@ class _RuleCompiler:
             optional_old,
         )
 
-    def program(self, text: str, variables: dict[str, types.Type], result: types.Type, path: str) -> cel.Program | None:
+    def program(self, source: str, result: types.Type, path: str, optional_old: bool) -> cel.Program | None:
+        variables, stored_variables = self.variables(optional_old)
         try:
-            return cel.compile_expression(text, variables, result, size_of=self.size_of)
-        except cel.ResultTypeError as error:
-            self.errors.invalid(path, text, f"cel expression {error}")
+            program = cel.compile_expression(
+                source, variables, result, size_of=self.size_of, stored_variables=stored_variables
+            )
         except cel.CompileError as error:
-            self.errors.invalid(path, text, f"compilation failed: {error}")
-        return None
+            report_compile_error(source, error, path, self.errors)
+            return None
+        report_refusal(program, path, self.errors)
+        return program
+
+    def variables(self, optional_old: bool) -> tuple[Variables, Variables]:
+        """Return the variables for a new rule and for a stored rule."""
+        if optional_old not in self.environments:
+            declare = partial(rule_variables, self.schema, self.type_name, root=self.root, optional_old=optional_old)
+            self.environments[optional_old] = declare(), declare(stored=True)
+        return self.environments[optional_old]
 
 
 def _field_path(text: str, schema: StructuralSchema, path: str, errors: ErrorList) -> str:

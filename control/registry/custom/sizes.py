@@ -10,8 +10,10 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
-from control.cel import escaped, unescaped
-from control.registry.custom.schema import StructuralSchema
+from control.cel import is_reserved, unescaped
+from control.registry.custom.ruletypes import declares_metadata, has_type
+from control.registry.custom.schema import IMPLICIT, StructuralSchema
+from control.registry.formats import SUBDOMAIN_MAX
 
 REQUEST_BYTES: Final = 3 << 20  # Kubernetes' request size limit; ours is no larger
 CHARACTER_BYTES: Final = 4  # the longest UTF-8 character
@@ -33,7 +35,7 @@ def min_json_bytes(schema: StructuralSchema) -> int:
     return 2 + sum(
         len(name) + 4 + min_json_bytes(child)
         for name, child in required
-        if child is not None and "default" not in child.raw
+        if child is not None and has_type(child) and "default" not in child.raw
     )
 
 
@@ -61,9 +63,24 @@ def max_size(schema: StructuralSchema) -> int:
     return 0
 
 
-_STRING: Final = StructuralSchema({"type": "string"})
-_METADATA: Final = StructuralSchema({"type": "object"}, {"name": _STRING, "generateName": _STRING})
-_IMPLICIT: Final = {"apiVersion": _STRING, "kind": _STRING, "metadata": _METADATA}
+def _string(limit: int, declared: StructuralSchema | None) -> StructuralSchema:
+    own_limit = limit if declared is None else declared.raw.get("maxLength", limit)
+    return StructuralSchema({"type": "string", "maxLength": min(limit, own_limit)})
+
+
+def _property(node: StructuralSchema, name: str, *, is_resource: bool) -> StructuralSchema | None:
+    """Return a property's schema. Every resource has a kind, an apiVersion and a name."""
+    declared = node.properties.get(name)
+    if not is_resource or name not in IMPLICIT or declares_metadata(node):
+        return declared
+    if name != "metadata":
+        return StructuralSchema({"type": "string"})
+    fields = {} if declared is None else declared.properties
+    names = {
+        "name": _string(SUBDOMAIN_MAX, fields.get("name")),
+        "generateName": _string(SUBDOMAIN_MAX - 1, fields.get("generateName")),
+    }
+    return StructuralSchema({"type": "object"}, names)
 
 
 def size_of(schema: StructuralSchema, *, root: bool) -> Callable[[tuple[str, ...]], int | None]:
@@ -78,14 +95,8 @@ def size_of(schema: StructuralSchema, *, root: bool) -> Callable[[tuple[str, ...
             elif name == "@keys":
                 return 0 if isinstance(node.extra, StructuralSchema) else None  # as Kubernetes counts them
             else:
-                property_name = unescaped(name)
-                child = (
-                    _IMPLICIT.get(property_name)
-                    if is_resource and property_name in _IMPLICIT
-                    else node.properties.get(property_name)
-                )
-                if escaped(property_name) is None:
-                    child = None
+                # Kubernetes does not find a reserved word that is not escaped.
+                child = None if is_reserved(name) else _property(node, unescaped(name), is_resource=is_resource)
             if not isinstance(child, StructuralSchema):
                 return None
             node, is_resource = child, child.embedded

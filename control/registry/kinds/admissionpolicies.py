@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
-from control.registry import expressions
+from control.registry import expressions, formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.admissionregistration import GROUP, validate_match_conditions, validate_rule
 from control.registry.kinds.core import AGE, NAME
@@ -19,6 +19,9 @@ from steersman.document import Document
 
 ACTIONS: Final = ("Audit", "Deny", "Warn")
 REASONS: Final = ("Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized")
+MUTATING_OPERATIONS: Final = ("*", "CONNECT", "CREATE", "UPDATE")
+AUDIT_ANNOTATIONS_MAX: Final = 20
+VALUE_EXPRESSION_LIMIT: Final = 5 << 10  # bytes
 
 
 def _default_match(match: Document) -> None:
@@ -40,10 +43,39 @@ def _default_policy(document: Document) -> None:
 def _validate_match(match: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for field in ("resourceRules", "excludeResourceRules"):
         for index, rule in enumerate(match.get(field) or ()):
-            validate_rule(rule, at(f"{path}.{field}", index), errors)
+            rule_path = at(f"{path}.{field}", index)
+            validate_rule(rule, rule_path, errors)
+            with errors.stricter():
+                _validate_resource_names(rule.get("resourceNames") or [], f"{rule_path}.resourceNames", errors)
     for field in ("namespaceSelector", "objectSelector"):
         validate_selector(match.get(field) or {}, f"{path}.{field}", errors)
     errors.one_of(f"{path}.matchPolicy", match.get("matchPolicy", "Equivalent"), ("Equivalent", "Exact"))
+
+
+def _validate_resource_names(names: list[str], path: str, errors: ErrorList) -> None:
+    seen: set[str] = set()
+    for index, name in enumerate(names):
+        errors.format(at(path, index), name, formats.path_segment(name))
+        errors.unique(at(path, index), name, seen)
+
+
+def _validate_mutating_operations(match: Mapping[str, Any] | None, path: str, errors: ErrorList) -> None:
+    for rule in (match or {}).get("resourceRules") or ():
+        if "DELETE" in (rule.get("operations") or ()):
+            with errors.stricter():
+                errors.unsupported(f"{path}.resourceRules.operations", "DELETE", MUTATING_OPERATIONS)
+
+
+def _validate_param_kind(param_kind: Mapping[str, Any], errors: ErrorList) -> None:
+    errors.required_fields("spec.paramKind", param_kind, ("apiVersion", "kind"))
+    with errors.stricter():
+        if api_version := param_kind.get("apiVersion"):
+            group, _, version = api_version.rpartition("/")
+            if group:
+                errors.format("spec.paramKind.apiVersion", group, formats.dns_subdomain(group))
+            errors.format("spec.paramKind.apiVersion", version, formats.dns_1035_label(version))
+        if kind := param_kind.get("kind"):
+            errors.format("spec.paramKind.kind", kind, formats.dns_1035_label(kind.lower()))
 
 
 def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
@@ -58,21 +90,61 @@ def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
         _validate_match(match, "spec.matchConstraints", errors)
     kind = spec.get("paramKind")
     if kind is not None:
-        errors.required_fields("spec.paramKind", kind, ("apiVersion", "kind"))
+        _validate_param_kind(kind, errors)
     if not expressions.within_limit(spec, "spec", errors):
         return
-    validate_match_conditions(spec.get("matchConditions") or (), "spec.matchConditions", errors)
+    validate_match_conditions(
+        spec.get("matchConditions") or (), "spec.matchConditions", errors, has_params=kind is not None
+    )
     compile_policy(spec, errors)
 
 
 def _validate_policy(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
     if not spec.get("validations") and not spec.get("auditAnnotations"):
-        errors.required("spec.validations", "validations or auditAnnotations must contain at least one item")
+        for field in ("validations", "auditAnnotations"):
+            errors.required(f"spec.{field}", "validations or auditAnnotations must contain at least one item")
     for index, validation in enumerate(spec.get("validations") or ()):
+        path = at("spec.validations", index)
         if "reason" in validation:
-            errors.one_of(f"{at('spec.validations', index)}.reason", validation["reason"], REASONS)
+            errors.one_of(f"{path}.reason", validation["reason"], REASONS)
+        message = validation.get("message", "")
+        with errors.stricter():
+            if message and not message.strip():
+                errors.invalid(f"{path}.message", message, "must be non-empty if specified")
+            elif "\n" in message.strip():
+                errors.invalid(f"{path}.message", message, "must not contain line breaks")
+    _validate_annotations(document["metadata"].get("name", ""), spec.get("auditAnnotations") or [], errors)
     _validate_common(spec, errors)
+
+
+def _validate_annotations(policy_name: str, annotations: list[Document], errors: ErrorList) -> None:
+    with errors.stricter():
+        errors.max_items("spec.auditAnnotations", annotations, AUDIT_ANNOTATIONS_MAX)
+    keys: set[str] = set()
+    for index, annotation in enumerate(annotations):
+        path, key = at("spec.auditAnnotations", index), annotation.get("key")
+        if not key:
+            errors.required(f"{path}.key")
+            continue
+        with errors.stricter():
+            errors.format(f"{path}.key", key, formats.qualified_name(f"{policy_name}/{key}"))
+            errors.unique(f"{path}.key", key, keys)
+            if len(annotation.get("valueExpression", "").strip().encode()) > VALUE_EXPRESSION_LIMIT:
+                errors.too_long(f"{path}.valueExpression", VALUE_EXPRESSION_LIMIT)
+
+
+def _policy_warnings(document: Document, _old: Document | None) -> list[str]:
+    """Warn about variables that Kubernetes declares for an expression, but does not set when the expression runs."""
+    policy = compile_policy(document["spec"], ErrorList())
+    warnings = []
+    if any("namespaceObject" in program.names for program in policy.conditions):
+        warnings.append(
+            "spec.matchConditions: in Kubernetes, namespaceObject is null here: use a namespaceSelector or a validation"
+        )
+    if any("authorizer" in program.names for _, program in policy.annotations):
+        warnings.append("spec.auditAnnotations: in Kubernetes, an expression that uses authorizer fails here")
+    return warnings
 
 
 def _default_mutating(document: Document) -> None:
@@ -94,6 +166,7 @@ def _validate_mutating(document: Document, errors: ErrorList) -> None:
                     f"may be specified only when patchType is {patch_type}",
                 )
     errors.one_of("spec.reinvocationPolicy", spec["reinvocationPolicy"], ("IfNeeded", "Never"))
+    _validate_mutating_operations(spec.get("matchConstraints"), "spec.matchConstraints", errors)
     _validate_common(spec, errors)
 
 
@@ -126,19 +199,33 @@ def _validate_binding_spec(spec: Mapping[str, Any], errors: ErrorList) -> None:
     """Validate the fields that both kinds of binding share."""
     if not spec.get("policyName"):
         errors.required("spec.policyName")
+    else:
+        with errors.stricter():
+            errors.format("spec.policyName", spec["policyName"], formats.dns_subdomain(spec["policyName"]))
     if isinstance(spec.get("matchResources"), dict):
         _validate_match(spec["matchResources"], "spec.matchResources", errors)
     reference = spec.get("paramRef")
     if reference is not None:
-        if bool(reference.get("name")) == ("selector" in reference):
-            errors.required("spec.paramRef.name", "one of name or selector must be specified")
-        errors.one_of(
-            "spec.paramRef.parameterNotFoundAction", reference.get("parameterNotFoundAction"), ("Allow", "Deny")
-        )
+        _validate_param_ref(reference, errors)
+
+
+def _validate_param_ref(reference: Mapping[str, Any], errors: ErrorList) -> None:
+    name = reference.get("name", "")
+    if name and "selector" in reference:
+        errors.forbidden("spec.paramRef.name", "name and selector are mutually exclusive")
+        errors.forbidden("spec.paramRef.selector", "name and selector are mutually exclusive")
+    elif not name and "selector" not in reference:
+        errors.required("spec.paramRef", "one of name or selector must be specified")
+    with errors.stricter():
+        errors.format("spec.paramRef.name", name, formats.path_segment(name))
+        validate_selector(reference.get("selector") or {}, "spec.paramRef.selector", errors)
+    action = reference.get("parameterNotFoundAction")
+    errors.required_one_of("spec.paramRef.parameterNotFoundAction", action, ("Allow", "Deny"))
 
 
 def _validate_mutating_binding(document: Document, errors: ErrorList) -> None:
     _validate_binding_spec(document["spec"], errors)
+    _validate_mutating_operations(document["spec"].get("matchResources"), "spec.matchResources", errors)
 
 
 def _param_kind(spec: Mapping[str, Any]) -> str:
@@ -168,6 +255,7 @@ POLICIES: Final = Resource(
     subresources=("status",),
     default=_default_policy,
     validate=_validate_policy,
+    warn=_policy_warnings,
     columns=(
         NAME,
         Column("Validations", "integer", "Number of validations"),
@@ -209,6 +297,7 @@ MUTATING_POLICIES: Final = Resource(
     namespaced=False,
     default=_default_mutating,
     validate=_validate_mutating,
+    warn=_policy_warnings,
     columns=(
         NAME,
         Column("Mutations", "integer", "Number of mutations"),

@@ -10,7 +10,7 @@ from control.registry import formats
 from control.registry.custom.definitions import validate_client_config
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
-from control.registry.policies.compiled import condition_problem
+from control.registry.policies.compiled import validate_condition
 from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
@@ -89,7 +89,7 @@ def validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> None
     errors.one_of(f"{path}.scope", rule.get("scope", "*"), ("*", "Cluster", "Namespaced"))
 
 
-def validate_match_conditions(conditions: Any, path: str, errors: ErrorList) -> None:
+def validate_match_conditions(conditions: Any, path: str, errors: ErrorList, *, has_params: bool = False) -> None:
     errors.max_items(path, conditions, CONDITIONS_MAX)
     names: set[str] = set()
     for index, condition in enumerate(conditions):
@@ -99,8 +99,8 @@ def validate_match_conditions(conditions: Any, path: str, errors: ErrorList) -> 
         errors.unique(f"{condition_path}.name", name, names)
         if not expression.strip():
             errors.required(f"{condition_path}.expression")
-        elif problem := condition_problem(expression):
-            errors.invalid(f"{condition_path}.expression", expression, problem)
+        else:
+            validate_condition(expression, f"{condition_path}.expression", errors, has_params=has_params)
 
 
 def _webhook_row(document: Document, now: dt.datetime) -> list[Any]:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from control import cel
 from control.cel import types
-from control.registry.fielderrors import ErrorList
+from control.registry.fielderrors import ErrorList, StricterCause
 from control.registry.policies.compiled import compile_policy
 from control.registry.resources import Resource
 from control.registry.schemas import Schema
@@ -81,7 +81,7 @@ def warnings(spec: Mapping[str, Any], served: Iterable[Resource]) -> list[dict[s
         errors = ErrorList()
         compile_policy(spec, errors, type_of(resource.schema))
         for cause in errors.causes:
-            if cause.field.startswith("spec.validations"):
+            if cause.field.startswith("spec.validations") and not isinstance(cause, StricterCause):
                 kind = f"{resource.api_version}, Kind={resource.kind}"
                 messages.setdefault(cause.field, []).append(f"{kind}: {cause.message}")
     return [{"fieldRef": field, "warning": "\n".join(lines)} for field, lines in messages.items()]

@@ -64,7 +64,7 @@ def _varint(number: int) -> bytes:
 
 def evaluate_cel(text: str) -> None:
     with suppress(cel.CompileError, cel.EvaluationError):
-        cel.to_json(cel.compile_expression(text, {"self": DYN}).run({"self": DOCUMENT}, [CEL_BUDGET]))
+        cel.to_json(cel.compile_expression(text, {"self": DYN}).run({"self": DOCUMENT}, cel.Budget(CEL_BUDGET)))
 
 
 def find_jsonpath(text: str) -> None:

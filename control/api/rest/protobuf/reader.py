@@ -18,7 +18,7 @@ import msgspec
 
 from control.api.rest.protobuf.messages import Field, message_of, messages
 from control.api.rest.protobuf.wire import MalformedError, fields
-from control.cel.values import duration_text
+from control.cel.times import Duration
 from control.registry.codec import VALUE_LIMIT, too_many_values
 from control.registry.emptiness import Emptiness, emptiness
 from steersman.clock import rfc3339, rfc3339_micro
@@ -177,7 +177,7 @@ def _time_of(raw: int | bytes) -> dt.datetime | None:
 
 def _duration(raw: int | bytes) -> str:
     nanoseconds = next((_int(value) for number, value in fields(_bytes(raw)) if number == 1), 0)
-    return duration_text(dt.timedelta(microseconds=nanoseconds / 1000))
+    return str(Duration(nanoseconds))
 
 
 def _int_or_string(raw: int | bytes) -> int | str:

@@ -7,7 +7,6 @@ encoding, and are omitted.
 from __future__ import annotations
 
 import base64
-import datetime as dt
 import struct
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -17,7 +16,7 @@ import msgspec
 from control.api.rest.protobuf.messages import message_of, messages
 from control.api.rest.protobuf.reader import MAGIC, SCHEMA
 from control.api.rest.protobuf.wire import block, double, integer
-from control.cel.values import parse_duration
+from control.cel.times import parse_duration
 from steersman.clock import nanoseconds, parse_time
 from steersman.errors import ApiError
 
@@ -81,7 +80,7 @@ def _int_or_string(value: int | str) -> bytes:
 
 
 def _duration(text: str) -> bytes:
-    return integer(1, parse_duration(text) // dt.timedelta(microseconds=1) * 1000)
+    return integer(1, parse_duration(text).nanoseconds)
 
 
 def _schema_or_bool(value: Any) -> bytes:

@@ -30,7 +30,7 @@ SHARED = "[[1]]" + ".map(a, [a, a])" * 30  # a few hundred bytes with a billion 
 def test_the_budget_ends_it(source: str) -> None:
     program = cel.compile_expression(source, {"numbers": list_of(DOUBLE)})
     with at_most_calls(500_000), pytest.raises(cel.CostError):
-        program.run({"numbers": [0] * 1000}, [20_000])
+        program.run({"numbers": [0] * 1000}, cel.Budget(20_000))
 
 
 def test_a_type_that_doubles_is_refused_when_it_is_compiled() -> None:

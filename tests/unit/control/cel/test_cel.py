@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from control.cel import CompileError, CostError, EvaluationError, compile_expression
+from control.cel import Budget, CompileError, CostError, EvaluationError, compile_expression
 from control.cel.types import DOUBLE, DURATION, DYN, INT, STRING, TIMESTAMP, Type, list_of, map_of
 
 OBJECT = Type(
@@ -82,7 +82,7 @@ def run(source: str, **variables: Any) -> Any:
         "(self.replicas > 5 ? 'many' : 'few') == 'few'",
         "'%s has %d (%.1f%%)'.format(['web', 3, 50.0]) == 'web has 3 (50.0%)'",
         "'abc'.substring(1) == 'bc' && 'a,b'.split(',').join('+') == 'a+b' && 'aXa'.replace('X', 'y').upperAscii() == 'AYA'",
-        "quantity('1Gi').isGreaterThan(quantity('1G')) && quantity('500m').add(quantity('500m')).asInteger() == 1",
+        "quantity('1Gi').isGreaterThan(quantity('1G')) && quantity('500m').add(quantity('500m')) == quantity('1')",
         "isQuantity('1.5Ki') && !isQuantity('1 K') && quantity('2').compareTo(quantity('2000m')) == 0",
         "ip('10.0.0.1').family() == 4 && cidr('10.0.0.0/8').containsIP('10.9.8.7') && !isIP('10.0.0.256')",
         "cidr('10.1.0.0/16').masked().prefixLength() == 16 && cidr('10.0.0.0/8').containsCIDR('10.1.0.0/16')",
@@ -143,7 +143,7 @@ def test_leading_zeros_do_not_count_as_digits(literal: str) -> None:
         ("self.any.deep < 3", "no such overload"),
         ("self.name.matches('(')", "error parsing regexp"),
         ("duration('soon') == self.every", "invalid duration"),
-        ("{'a': 1, 'a': 2} == {}", "repeated key"),
+        ("{1: 1, true: 2} == {}", "both a bool and the number"),
     ],
 )
 def test_what_does_not_work_on_this_object_is_an_error(source: str, why: str) -> None:
@@ -172,9 +172,9 @@ def test_a_pattern_that_would_backtrack_for_ever_takes_linear_time() -> None:
 
 def test_a_budget_is_shared_by_the_rules_that_are_given_it() -> None:
     program = compile_expression("big.all(x, x >= 0)", {"big": list_of(INT)})
-    budget = [2_500]
+    budget = Budget(2_500)
     program.run({"big": [1] * 300}, budget)
-    assert budget[0] < 2_500
+    assert budget.steps < 2_500
     with pytest.raises(CostError):
         program.run({"big": [1] * 3_000}, budget)
 

@@ -278,6 +278,26 @@ async def test_a_policy_that_only_warns_lets_pass_also_what_it_cannot_evaluate(a
         await api.config_map("b")
 
 
+async def test_error_in_a_validation_is_invalid_whatever_its_reason(api: Any) -> None:
+    bind_policy(api, ["Deny"], validations=[{"expression": FAILING, "reason": "Forbidden"}])
+    with pytest.raises(ApiError) as caught:
+        await api.config_map("a")
+    assert caught.value.reason == "Invalid"
+
+
+async def test_error_in_an_audit_annotation_denies_although_the_binding_only_warns(api: Any) -> None:
+    bind_policy(api, ["Warn"], auditAnnotations=[{"key": "a", "valueExpression": "string(object.absent)"}])
+    with pytest.raises(ApiError, match="no such key: absent"):
+        await api.config_map("a")
+
+
+async def test_policy_sees_the_managed_fields_of_a_new_object(api: Any) -> None:
+    bind_policy(api, ["Deny"], validations=[{"expression": "!has(object.metadata.managedFields)"}])
+    document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"a": "b"}}
+    with pytest.raises(ApiError, match="failed expression"):
+        await api.handlers.create(pb.CreateRequest(object=pb.Object(json=msgspec.json.encode(document))), api.admin)
+
+
 async def test_a_match_condition_that_fails_loses_to_one_that_is_false(api: Any) -> None:
     conditions = [{"name": "fails", "expression": FAILING}, {"name": "no", "expression": "false"}]
     bind_policy(api, ["Deny"], validations=[{"expression": "false"}], matchConditions=conditions)

@@ -1,0 +1,79 @@
+"""What Kubernetes refuses is refused as a new expression, and still runs as a stored expression."""
+
+from __future__ import annotations
+
+import pytest
+
+from control.cel import EvaluationError, Program, compile_expression
+from control.cel.types import BOOL, DYN
+
+OBJECT = {"name": "a", "enabled": True}
+WORKING = {
+    "quantity('2').sign() == 1": "no matching overload for 'sign'",
+    "[2, 'abc'].size() == 2": "expected type 'int' but found 'string'",
+    "'b' in [object.name, 'b']": "expected type 'dyn' but found 'string'",
+    "{'a': 1, 'b': 'c'}.a == 1": "expected type 'int' but found 'string'",
+    "type(1) in [int, string]": "expected type 'type(int)'",
+    "object.enabled": "must evaluate to bool but got dyn",
+    "object.?enabled.orValue(false)": "must evaluate to bool but got dyn",
+    "(true ? 'a' : null) == 'a'": "no matching overload for '_?_:_'",
+    "timestamp('2024-01-02').getDate() == 2": "invalid timestamp argument",
+    "'%.1f'.format([2]) == '2.0'": "can only be used on doubles",
+    "'%d'.format([2.0]) == '2'": "can only be used on integers",
+    "'%d'.format([1, 2]) == '1'": "1 clauses, but the list has 2",
+    "'ab'.reverse() == 'ba'": "no matching overload for 'reverse'",
+    "[1].existsOne(x, x == 1)": "write exists_one",
+    "[1][0u] == 1": "no matching overload for '_[_]'",
+    "size([1],) == 1": "expected an argument",
+    "jsonpatch.escapeKey('/') == '~1'": "only mutations",
+    "(true ? [] : [1]) != ['a']": "no matching overload for '_!=_'",
+}
+
+
+def compiled(source: str) -> Program:
+    return compile_expression(source, {"object": DYN}, BOOL)
+
+
+@pytest.mark.parametrize(("source", "why"), WORKING.items())
+def test_new_expression_is_refused(source: str, why: str) -> None:
+    assert why in str(compiled(source).refusal)
+
+
+@pytest.mark.parametrize("source", WORKING)
+def test_stored_expression_keeps_its_verdict(source: str) -> None:
+    assert compiled(source).run({"object": OBJECT}) is True
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "int('abc') == 1",
+        "uint(int('-1')) == 1u",
+        "duration('1d') > duration('0')",
+        "object.name.matches('(?=a)')",
+        "object.name.find('(') == ''",
+    ],
+)
+def test_bad_constant_is_refused_when_new_and_fails_when_stored(source: str) -> None:
+    program = compiled(source)
+    assert "invalid" in str(program.refusal)
+    with pytest.raises(EvaluationError):
+        program.run({"object": OBJECT})
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "[[], [1], []].size() == 3",
+        "[dyn(1), dyn('a'), object.name].size() == 3",
+        "'%s %d'.format([object.name, 1]) == 'a 1'",
+        "optional.none().orValue(true)",
+        "(object.enabled ? [] : [true]).all(x, x)",
+        "bool(object.enabled)",
+        r"object.name.matches('\\pL{1,50}')",
+    ],
+)
+def test_new_expression_is_accepted(source: str) -> None:
+    program = compiled(source)
+    assert program.refusal is None
+    assert program.run({"object": OBJECT}) is True
