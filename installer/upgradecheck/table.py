@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import network, nodes, workloads
+from installer.upgradecheck import celrules, network, nodes, workloads
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
@@ -13,6 +13,7 @@ KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
         *workloads.CEL_KINDS,
+        celrules.BINDINGS,
         "namespaces",
         "services",
         "csinodes",
@@ -229,6 +230,19 @@ CHECKS: Final = {
             network.strict_mesh,
             "A strict Service's pods also refuse direct connections while they are not ready, and over both IP families",
             "if clients need such connections, run `steer label OBJECT steersman.io/mesh=enabled --overwrite`",
+        ),
+    ),
+    (0, 5, 0): (
+        Check(
+            celrules.cel_results,
+            "CEL functions, has() and comparisons give Kubernetes' results, so these objects may accept or reject "
+            "other requests",
+            "review their expressions with `steer edit OBJECT`",
+        ),
+        Check(
+            celrules.audit_annotation_errors,
+            "An audit annotation whose expression fails denies the request, also if the binding only warns or audits",
+            "guard the expression with has(), or set `failurePolicy: Ignore` with `steer edit OBJECT`",
         ),
     ),
 }
