@@ -32,6 +32,10 @@ NEEDS = {
     "getfattr": Need("type getfattr", "install Debian's attr"),
     "podman": Need("type podman", "install Debian's podman"),
     "docker": Need('type docker && test "$DOCKER_HOST"', "set DOCKER_HOST to a Docker Engine that tests may use"),
+    "cel-cases": Need(
+        'test -d "$STEERSMAN_CEL_CASES/cel-spec"',
+        "set STEERSMAN_CEL_CASES, as tests/integration/cel/test_published_cases.py describes",
+    ),
     "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
     "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
     "kube-apiserver": Need("type kube-apiserver", "put conda-forge's kubernetes-server on the PATH"),

@@ -140,6 +140,7 @@ _SUITES = (
         {"DIFFERENTIAL_SEQUENCES": "1000"},
         needs=("root", "kube-apiserver"),
     ),
+    Suite("cel", "CEL's conformance tests, and those of Kubernetes' libraries", needs=(), duration="<1 min"),
     Suite("nginx", "Envoy compared with nginx for the same Ingresses", ("scripts/compare-nginx",), duration="<1 min"),
     Suite(
         "compose",
