@@ -116,7 +116,9 @@ async def convert_version(document: Document, source: Resource, target: Resource
         return document
     if source.conversion is not None:
         document = await source.conversion.to_storage(document)
-    if target.conversion is not None:
+    if isinstance(target.conversion, CustomConversion):
+        (document,) = await target.conversion.to_served([document])
+    elif target.conversion is not None:
         (document,) = await target.conversion.from_storage([document])
     return document
 

@@ -144,6 +144,18 @@ def _validate_finalizers(finalizers: Any, errors: ErrorList, *, custom: bool) ->
         errors.invalid(path, finalizers, "finalizer orphan and foregroundDeletion cannot be both set")
 
 
+def finalizer_warnings(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> list[str]:
+    """Warn about a custom resource's new finalizers without a domain, which a built-in kind would refuse."""
+    warnings = []
+    for name in sorted(set(metadata.get("finalizers") or ()) - {*STANDARD_FINALIZERS, *old.get("finalizers", ())}):
+        if "/" not in name:
+            advice = "prefer a domain-qualified finalizer name" + (" including a path (/)" if "." in name else "")
+            warnings.append(
+                f'metadata.finalizers: "{name}": {advice} to avoid accidental conflicts with other finalizer writers'
+            )
+    return warnings
+
+
 def _validate_owners(owners: Any, errors: ErrorList) -> None:
     path, controllers = "metadata.ownerReferences", []
     for owner in owners:

@@ -35,6 +35,8 @@ def prepare_create(resource: Resource, document: Document, context: Context) -> 
     meta = document["metadata"]
     metadata.fill_for_create(meta, context)
     warnings = metadata.dedup_owner_references(meta)
+    if resource.is_custom:
+        warnings += metadata.finalizer_warnings(meta, {})
     status = resource.initial_status(document)
     if not resource.status_is_data:
         document.pop("status", None)
@@ -69,6 +71,8 @@ def prepare_update(
     old = dict(old)
     _check_identity(resource, document["metadata"], old["metadata"])
     warnings = metadata.dedup_owner_references(document["metadata"])
+    if resource.is_custom and not subresource:
+        warnings += metadata.finalizer_warnings(document["metadata"], old["metadata"])
     errors = ErrorList()
     match subresource:
         case "":

@@ -50,7 +50,7 @@ def validate(columns: Columns, path: str, errors: ErrorList) -> None:
             errors.invalid(f"{column_path}.JSONPath", column["jsonPath"], "must be a simple json path starting with .")
 
 
-def warnings(definition: Document, _old: Document | None) -> list[str]:
+def warnings(definition: Document) -> list[str]:
     """Return a warning for each version whose table cannot show all its columns."""
     messages = []
     for index, version in enumerate(definition["spec"]["versions"]):

@@ -65,6 +65,10 @@ class CustomConversion:
         """Default stored documents, convert them to this version, and prune them. Raises ApiError."""
         for document in documents:
             fill_stored(self._schema_of(document.get("apiVersion", "")), document)
+        return await self.to_served(documents)
+
+    async def to_served(self, documents: list[Document]) -> list[Document]:
+        """Convert documents to this version and prune them, without setting defaults. Raises ApiError."""
         served = await self._to_version(documents, self._api_version)
         for document in served:
             self._schema_of(self._api_version).prune(document, "", [], root=True)

@@ -1,11 +1,12 @@
 """Validates the defaults in a CustomResourceDefinition's schema.
 
 As in Kubernetes, each default must be valid as it is written, without the defaults of its own fields. Defaults under
-`additionalProperties` are not validated.
+`additionalProperties` are not validated, and neither is the uniqueness of list items.
 """
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any
 
@@ -13,8 +14,9 @@ from control.registry.codec import copy
 from control.registry.custom.keywords import NO_FIELD
 from control.registry.custom.rules import Rules
 from control.registry.custom.schema import StructuralSchema
-from control.registry.custom.values import validate
+from control.registry.custom.values import is_duplicate, validate
 from control.registry.fielderrors import ErrorList, keyed
+from steersman.errors import Cause
 
 
 def validate_defaults(schema: StructuralSchema, rules: Rules | None, path: str, errors: ErrorList) -> None:
@@ -30,22 +32,28 @@ def validate_defaults(schema: StructuralSchema, rules: Rules | None, path: str, 
 
 def _validate_default(schema: StructuralSchema, rules: Rules | None, path: str, errors: ErrorList) -> None:
     default = schema.raw["default"]
+    pruned = copy({"": default})[""]
     unknown: list[str] = []
-    schema.prune(copy({"": default})[""], path, unknown)
+    schema.prune(pruned, path, unknown)
     for name in unknown:
         errors.invalid(path, default, f"must not have unknown fields: {name}")
     if default is None and not schema.nullable:
         errors.invalid(path, None, "must not be null unless nullable is true")
-    with errors.stricter():
-        for cause in _value_errors(schema, rules, default, path).causes:
-            errors.causes.append(replace(cause, field=path) if cause.field == NO_FIELD else cause)
+    causes = _value_errors(schema, rules, default, path)
+    if not causes:
+        return
+    schema.fill(pruned)
+    was_refused = bool(_value_errors(schema, None, pruned, path))  # by the check that released versions made
+    with nullcontext() if was_refused else errors.stricter():
+        errors.causes += [replace(cause, field=path) if cause.field == NO_FIELD else cause for cause in causes]
 
 
-def _value_errors(schema: StructuralSchema, rules: Rules | None, default: Any, path: str) -> ErrorList:
+def _value_errors(schema: StructuralSchema, rules: Rules | None, default: Any, path: str) -> list[Cause]:
     errors = ErrorList()
     validate(schema, default, path, errors)
+    errors.causes = [cause for cause in errors.causes if not is_duplicate(cause)]
     if rules is not None and not errors:
         rules.check(default, errors, path=path)
     if rules is not None and not errors:  # an object must be able to keep the default
         rules.check(default, errors, default, path=path)
-    return errors
+    return errors.causes

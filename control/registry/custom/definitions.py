@@ -21,6 +21,7 @@ from control.registry.custom.defaults import validate_defaults
 from control.registry.custom.rules import compile_rules
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.structural import structural_problems
+from control.registry.custom.warnings import definition_warnings
 from control.registry.documents import condition
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.resources import Column, Resource
@@ -149,7 +150,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
         _validate_approval((meta.get("annotations") or {}).get(APPROVED), errors)
     _validate_versions(spec.get("versions") or [], errors)
     _validate_conversion(spec["conversion"], errors)
-    if len(errors.causes) == 0:
+    if errors.binding_count == 0:
         _validate_stored_versions(document, errors)
 
 
@@ -248,9 +249,9 @@ def _has_costly_patterns(versions: Any) -> bool:
 
 
 def _validate_schema(raw: Any, path: str, errors: ErrorList, *, has_status: bool) -> None:
-    error_count = len(errors.causes)
+    error_count = errors.binding_count
     structural_problems(raw, path, errors, has_status=has_status)
-    if len(errors.causes) > error_count:
+    if errors.binding_count > error_count:
         return
     tree = StructuralSchema.of(raw)
     rules = compile_rules(tree, path, errors, estimate_cost=True)
@@ -386,7 +387,7 @@ DEFINITIONS = Resource(
     validate=_validate,
     validate_update=_validate_update,
     validate_status=_validate_status,
-    warn=columns.warnings,
+    warn=definition_warnings,
     prepare_for_update=_prepare_for_update,
     initial_status=_initial_status,
     before_delete=_before_delete,

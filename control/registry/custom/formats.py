@@ -20,6 +20,7 @@ from control.registry import formats as names
 
 HOST_MAX: Final = 255  # bytes of a host name
 HOST_LABEL_MAX: Final = 63
+_UNCHECKED_FORMATS: Final = ("creditcard", "isbn", "isbn10", "isbn13", "password")
 
 Check = Callable[[str], bool]
 
@@ -28,6 +29,12 @@ def matches_format(format_name: str, text: str) -> bool:
     """Whether a string matches a format; always true for a format that is not checked."""
     check = _FORMATS.get(format_name.replace("-", ""))
     return check is None or check(text)
+
+
+def is_string_format(format_name: str) -> bool:
+    """Whether Kubernetes knows a format."""
+    name = format_name.replace("-", "")
+    return name in _FORMATS or name in _UNCHECKED_FORMATS
 
 
 def _parses(parse: Callable[[str], Any]) -> Check:

@@ -9,6 +9,7 @@ In this module, `raw` is the schema node as JSON, and `body` is the "PATH in bod
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from typing import Any, Final
 
 from control import cel
@@ -135,6 +136,21 @@ def _check_number(raw: Json, value: float, path: str, body: str, errors: ErrorLi
         if number is not None and not _in_range(raw, number):
             detail = f"with format {raw['format']}" if raw.get("format") else "(default format)"
             _invalid(errors, f"{label} value must be of type {raw['type']} {detail} in {path}")
+    if not isinstance(value, int) or all(number is None or number == int(number) for number in (low, high, step)):
+        _check_bounds(raw, value, path, body, errors)
+        return
+    # Kubernetes compares an integer with the whole part of each bound.
+    whole_bounds = {name: int(raw[name]) for name in ("minimum", "maximum", "multipleOf") if raw.get(name) is not None}
+    exact_errors = ErrorList()
+    _check_bounds(raw, value, path, body, exact_errors)
+    with nullcontext() if exact_errors else errors.stricter():
+        if step and not int(step):
+            errors.invalid(path, 0, f"factor MultipleOf declared for {path} must be positive: 0")
+        _check_bounds({**raw, **whole_bounds}, value, path, body, errors)
+
+
+def _check_bounds(raw: Json, value: float, path: str, body: str, errors: ErrorList) -> None:
+    low, high, step = raw.get("minimum"), raw.get("maximum"), raw.get("multipleOf")
     if low is not None:
         if raw.get("exclusiveMinimum") and value <= low:
             errors.invalid(path, value, f"{body} should be greater than {low}")
@@ -147,6 +163,9 @@ def _check_number(raw: Json, value: float, path: str, body: str, errors: ErrorLi
             errors.invalid(path, value, f"{body} should be less than or equal to {high}")
     if step and abs(value / step - round(value / step)) > 1e-9:
         errors.invalid(path, value, f"{body} should be a multiple of {step}")
+    elif step and isinstance(value, int) and step == int(step) and value % int(step):  # too large for a float
+        with errors.stricter():
+            errors.invalid(path, value, f"{body} should be a multiple of {step}")
 
 
 def _in_range(raw: Json, number: float) -> bool:

@@ -9,12 +9,11 @@ from typing import Any, Final
 from control.registry.custom.keywords import NO_FIELD
 from control.registry.custom.rules import Rules, compile_rules
 from control.registry.custom.schema import StructuralSchema
-from control.registry.custom.values import ABSENT, validate
+from control.registry.custom.values import ABSENT, is_duplicate, validate
 from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList
 from control.registry.resources import ScalePaths
 from steersman.document import Document
-from steersman.errors import Cause
 
 REPLICAS_MAX: Final = (1 << 31) - 1
 # After any of these errors, values may not have the types that the CEL rules expect, so the rules are skipped.
@@ -63,12 +62,12 @@ class ObjectValidator:
         """Validate an update. If the old value already has duplicate list items, duplicates are not refused."""
         first = len(errors.causes)
         validate(schema, value, path, errors, old)
-        if old is ABSENT or not any(map(_is_duplicate, errors.causes[first:])):
+        if old is ABSENT or not any(map(is_duplicate, errors.causes[first:])):
             return
         old_errors = ErrorList()
         validate(schema, old, path, old_errors)
-        if any(map(_is_duplicate, old_errors.causes)):
-            errors.causes[first:] = [cause for cause in errors.causes[first:] if not _is_duplicate(cause)]
+        if any(map(is_duplicate, old_errors.causes)):
+            errors.causes[first:] = [cause for cause in errors.causes[first:] if not is_duplicate(cause)]
 
     def _check_scale(self, document: Document, old: Document, errors: ErrorList) -> None:
         """Check that the changed fields fit into a Scale."""
@@ -91,10 +90,6 @@ class ObjectValidator:
             errors.invalid(NO_FIELD, None, RULES_SKIPPED_MESSAGE)
         else:
             self._rules.check(document, errors, *old)
-
-
-def _is_duplicate(cause: Cause) -> bool:
-    return cause.reason == "FieldValueDuplicate"
 
 
 def _changed_fields(document: Document, old: Document, paths: Iterable[tuple[str, ...]]) -> list[tuple[str, Any]]:

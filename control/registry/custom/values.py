@@ -18,6 +18,7 @@ from control.registry.custom.keywords import check
 from control.registry.custom.schema import StructuralSchema
 from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList, at
+from steersman.errors import Cause
 
 ABSENT: Final = object()  # there is no old value to compare with
 
@@ -75,6 +76,11 @@ def _validate_unique(schema: StructuralSchema, value: list[Any], path: str, erro
         if text in seen:
             errors.duplicate(at(path, index), identity)
         seen.add(text)
+
+
+def is_duplicate(cause: Cause) -> bool:
+    """Whether an error is about a duplicate item in a list of the type "set" or "map"."""
+    return cause.reason == "FieldValueDuplicate"
 
 
 def _canonical(value: Any) -> str:

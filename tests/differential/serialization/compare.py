@@ -1,6 +1,7 @@
 """Compares a member's JSON with a real kube-apiserver's. `--record` rewrites empty-fields.json.
 
-First, both servers get the same requests for an example of every kind. Then skeletons are written directly into
+First, the extensions in their OpenAPI documents are compared.
+Next, both servers get the same requests for an example of every kind. Then skeletons are written directly into
 Kubernetes' etcd, which needs no valid objects and therefore reaches every struct.
 """
 
@@ -21,6 +22,7 @@ import aiohttp
 
 from control.registry import REGISTRY, Resource
 from control.registry.managedfields.fieldset import paths
+from tests.differential.serialization import openapi
 from tests.differential.serialization.skeletons import (
     EMPTY,
     RECORDED,
@@ -125,6 +127,7 @@ async def compare(directory: Path, *, record: bool) -> list[str]:
     async with InProcessCluster(directory, 1) as cluster, apiserver_beside(cluster) as real:
         member = cluster.rest()
         await member.until("/api/v1/namespaces/default/serviceaccounts/default", lambda answer: answer.status == 200)
+        problems += await openapi.compare_servers(member, real)
         for index, (version, plural) in enumerate(EXAMPLES | FURTHER_EXAMPLES):
             resource = REGISTRY.find(api_version=version, name=plural)
             path = path_of({"namespaced": resource.namespaced}, "default", version, plural)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
+
+from tests.integration.served import Rest
 
 PREFIX: Final = "x-kubernetes-"
 GVK: Final = "x-kubernetes-group-version-kind"
@@ -11,6 +14,11 @@ GVK: Final = "x-kubernetes-group-version-kind"
 IN_EVERY_GROUP: Final = (
     "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions",
     "io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent",
+)
+EXPECTED: Final = (
+    r"\.SelfSubjectReview: .*v1beta1",  # Steersman still serves this version
+    # Kubernetes 1.34 declares a list type for these fields, which are not lists.
+    r"\.(Status/details|CertificateSigningRequestSpec/request|CertificateSigningRequestStatus/certificate): ",
 )
 
 Json = Mapping[str, Any]
@@ -58,3 +66,14 @@ def missing(expected: Json, actual: Json) -> list[str]:
     """Return the locations that have extensions in `expected`, and that `actual` lacks."""
     ours = extensions(actual)
     return sorted(location for location, values in extensions(expected).items() if values and location not in ours)
+
+
+async def compare_servers(member: Rest, kubernetes: Rest) -> list[str]:
+    """Compare version 2, and version 3 of every group and version that Kubernetes serves."""
+    groups = (await kubernetes.get("/openapi/v3")).json["paths"]
+    problems = []
+    for path in ("v2", *(f"v3/{group}" for group in groups if re.fullmatch(r"api/v1|apis/[^/]+/[^/]+", group))):
+        expected, actual = [(await server.get(f"/openapi/{path}")).json for server in (kubernetes, member)]
+        problems += [f"OpenAPI {path} {difference}" for difference in differences(expected, actual)]
+        problems += [f"OpenAPI {path} {location}: only Kubernetes" for location in missing(expected, actual)]
+    return [problem for problem in problems if not re.search("|".join(EXPECTED), problem)]

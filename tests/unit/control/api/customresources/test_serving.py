@@ -101,7 +101,7 @@ async def test_rules_run_where_types_hold_and_are_reported_as_skipped_otherwise(
     )
     assert [cause.field for cause in error.causes] == ["spec.cronSpec", "spec"]
     error = await refused(cluster.client.create(cron_tab(replicas="many")), "some validation rules were not checked")
-    assert [cause.field for cause in error.causes] == ["spec.replicas", "<nil>"]
+    assert [cause.field for cause in error.causes] == ["spec.replicas", ".spec.replicas", "<nil>"]
 
 
 async def test_a_rule_that_looks_back_holds_updates_only(cluster: CustomResourceApi) -> None:

@@ -80,3 +80,8 @@ async def test_a_new_storage_version_prunes_stored_fields_with_a_warning() -> No
     encoded = await conversion.to_stored(v2, box("v2", b="2"), stored("v2", b="2"))
     assert spec_of(encoded.value) == {}
     assert "spec.b: removed" in encoded.warnings[0]
+
+
+async def test_converting_between_versions_sets_no_defaults() -> None:
+    v1, v2 = versions({"a": {**STRING, "default": "v1"}}, {"a": {**STRING, "default": "v2"}})
+    assert await conversion.convert_version(box("v1"), v1, v2) == box("v2")

@@ -172,3 +172,22 @@ def test_rules_in_an_unchanged_list_do_not_block_an_update() -> None:
 def test_the_scale_of_an_object_without_replicas_has_a_warning() -> None:
     assert scale_warnings(with_status(), {"spec": {"replicas": 0}}) == []
     assert "spec.replicas is not set" in scale_warnings(with_status(), {"spec": {}})[0]
+
+
+def test_an_unknown_format_gives_a_warning() -> None:
+    fields = {"a": {"type": "string", "format": "colour"}, "b": {"type": "integer", "format": "int32"}}
+    assert define({"type": "object", "properties": fields})[1] == ['unrecognized format "colour"']
+
+
+def test_a_default_may_have_duplicate_items() -> None:
+    kind, _ = define(
+        {"type": "array", "items": {"type": "integer"}, "x-kubernetes-list-type": "set", "default": [1, 1]}
+    )
+    assert create(kind, [1]) == [1]
+
+
+def test_a_finalizer_without_a_domain_gives_a_warning() -> None:
+    kind, _ = define({"type": "object"})
+    document, _ = kind.decode(b'{"metadata": {"name": "a", "finalizers": ["mine", "x.test/a", "orphan"]}}')
+    (warning,) = prepare_create(kind, document, CONTEXT)
+    assert warning.startswith('metadata.finalizers: "mine": prefer a domain-qualified finalizer name')

@@ -72,3 +72,18 @@ def test_what_is_missing_hides_no_other_problem() -> None:
 )
 def test_numbers_and_their_bounds_are_of_the_format(schema: Any, value: Any, expected: list[str]) -> None:
     assert [field for field, _ in problems(schema, value)] == expected
+
+
+@pytest.mark.parametrize(
+    ("bounds", "value", "is_valid"),
+    [
+        ({"minimum": 0.5}, 0, True),
+        ({"minimum": 0.5}, 0.25, False),
+        ({"maximum": 1.5, "exclusiveMaximum": True}, 1, False),
+        ({"multipleOf": 0.1}, 1, False),
+        ({"multipleOf": 0.1}, 0.3, True),
+        ({"multipleOf": 2}, 2**53 + 1, False),
+    ],
+)
+def test_an_integer_is_compared_with_the_whole_part_of_a_bound(bounds: Any, value: float, is_valid: bool) -> None:
+    assert (problems({"type": "number", **bounds}, value) == []) is is_valid
