@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from control.admission.chain import CREATE, UPDATE, Request, View, newest_name
-from control.registry.kinds.persistentvolumes import CLASS_ANNOTATION, class_of
+from control.registry.kinds.persistentvolumes import class_of
+from control.registry.kinds.pods.warnings import CLASS_ANNOTATION
 from control.registry.kinds.storage import is_default
 from steersman import quantity
 from steersman.errors import ApiError

@@ -110,6 +110,9 @@ _WRITTEN: Final = _names("""
     core.v1.Event.reportingComponent core.v1.Event.reportingInstance
 """)
 
+# Optional lists that get a default only if they are missing. Validation refuses them if they are empty.
+_KEPT_LISTS: Final = _names("HPAScalingRules.policies")
+
 # Times behind pointers, and `creationTimestamp`, which is tagged `omitzero`. Go writes null for any other unset time.
 _OMITTED_TIMES: Final = _names("""
     acquireTime allocationTimestamp beginRefreshAt completionTime creationTimestamp deletionTimestamp
@@ -143,7 +146,7 @@ def emptiness(definition: str, name: str, kind: str, *, required: bool) -> tuple
     if not qualified_names.isdisjoint(_WRITTEN):
         return Emptiness.WRITTEN, zero
     if kind in ("array", "map"):
-        return (Emptiness.KEPT if required else Emptiness.OMITTED), None
+        return (Emptiness.KEPT if required or qualified_names & _KEPT_LISTS else Emptiness.OMITTED), None
     if pointer or kind not in _ZEROS:
         return Emptiness.KEPT, None
     return (Emptiness.WRITTEN if required else Emptiness.OMITTED), zero

@@ -20,6 +20,7 @@ SHOWN_VALUE_LIMIT = 200  # characters of an invalid value that a message quotes:
 PATH_LIMIT = 4096  # characters after which a path stops growing: a huge key is not copied for each value below it
 CAUSE_LIMIT = 100  # errors or unknown fields that one response names
 DETAIL_LIMIT = 16 << 10  # characters of one error's explanation, which may repeat a pattern or an enum
+REFUSED_BY_KUBERNETES = "Steersman accepts this, but Kubernetes refuses it"  # ends the warning for such a request
 
 
 def at(path: str, part: str | int) -> str:

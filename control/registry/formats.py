@@ -74,6 +74,14 @@ def driver_name(value: str) -> str | None:
     return too_long(LABEL_MAX) if len(value) > LABEL_MAX else dns_subdomain(value.lower())
 
 
+def domain_path(value: str) -> str | None:
+    """Validate the name of a controller, such as "acme.io/foo"."""
+    domain, _, rest = value.partition("/")
+    if not rest or dns_subdomain(domain):
+        return "must be a domain-prefixed path (e.g. 'acme.io/foo')"
+    return None
+
+
 def config_key(value: str) -> str | None:
     """Validate a ConfigMap or Secret key, which may be used as a file name."""
     if len(value) > SUBDOMAIN_MAX:

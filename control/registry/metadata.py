@@ -1,8 +1,8 @@
 """Fills in and validates an object's metadata (meta/v1 ObjectMeta).
 
 Only the server writes uid, resourceVersion, generation, creationTimestamp, deletionTimestamp,
-deletionGracePeriodSeconds and managedFields. Clients set name, generateName and namespace on creation. They may change
-labels, annotations, finalizers and ownerReferences at any time, but may not add finalizers to a terminating object.
+deletionGracePeriodSeconds and managedFields. Clients set name and namespace on creation. They may change the other
+fields at any time, but may not add finalizers to a terminating object.
 """
 
 from __future__ import annotations
@@ -46,7 +46,6 @@ CARRIED_OVER: Final = (
     "creationTimestamp",
     "deletionTimestamp",
     "deletionGracePeriodSeconds",
-    "generateName",
     "managedFields",
 )
 
@@ -68,7 +67,7 @@ def generated_name(base: str, suffix: str) -> str:
 
 
 def fill_for_update(metadata: dict[str, Any], old: Mapping[str, Any]) -> None:
-    """Copy the server-owned fields and generateName from the stored object."""
+    """Copy the server-owned fields from the stored object."""
     copy_fields(metadata, old, *CARRIED_OVER)
     metadata.pop("selfLink", None)
     metadata["resourceVersion"] = old.get("resourceVersion", "")
@@ -134,12 +133,18 @@ def validate_annotations(annotations: Mapping[str, str], path: str, errors: Erro
         errors.too_long(path, ANNOTATIONS_LIMIT)
 
 
+def unqualified_finalizer(name: str) -> str | None:
+    if "/" in name or name in STANDARD_FINALIZERS:
+        return None
+    return "name is neither a standard finalizer name nor is it fully qualified"
+
+
 def _validate_finalizers(finalizers: Any, errors: ErrorList, *, custom: bool) -> None:
     path = "metadata.finalizers"
     for index, name in enumerate(finalizers):
         errors.format(path, name, formats.qualified_name(name))
-        if not custom and "/" not in name and name not in STANDARD_FINALIZERS:
-            errors.invalid(at(path, index), name, "name is neither a standard finalizer name nor is it fully qualified")
+        if not custom:
+            errors.format(at(path, index), name, unqualified_finalizer(name))
     if {"orphan", "foregroundDeletion"} <= set(finalizers):
         errors.invalid(path, finalizers, "finalizer orphan and foregroundDeletion cannot be both set")
 
@@ -159,11 +164,13 @@ def finalizer_warnings(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> l
 def _validate_owners(owners: Any, errors: ErrorList) -> None:
     path, controllers = "metadata.ownerReferences", []
     for owner in owners:
-        if not owner.get("apiVersion"):
-            errors.invalid(f"{path}.apiVersion", owner.get("apiVersion", ""), "version must not be empty")
-        for name in ("kind", "name", "uid"):
+        for name in ("apiVersion", "kind", "name", "uid"):
             if not owner.get(name):
-                errors.invalid(f"{path}.{name}", owner.get(name, ""), "must not be empty")
+                errors.required(f"{path}.{name}", "must not be empty")
+        api_version = owner.get("apiVersion", "")
+        if api_version.count("/") > 1 or api_version.endswith("/"):
+            with errors.stricter():
+                errors.invalid(f"{path}.apiVersion", api_version, "must be <group>/<version> or <version>")
         if owner.get("apiVersion") == "v1" and owner.get("kind") == "Event":
             errors.invalid(path, owner, "/v1, Kind=Event is disallowed from being an owner")
         if owner.get("controller"):
@@ -196,3 +203,14 @@ def is_same_but_owners(document: Mapping[str, Any], old: Mapping[str, Any]) -> b
         return False
     ignored = {"resourceVersion": "", "managedFields": None}
     return {**document["metadata"], **ignored} == {**old["metadata"], **ignored}
+
+
+def validate_deletion_fields(metadata: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
+    """Reject an update that starts a deletion or changes its grace period. Only a delete request may do that."""
+    if "deletionTimestamp" in metadata and "deletionTimestamp" not in old:
+        with errors.stricter():
+            errors.immutable("metadata.deletionTimestamp", metadata["deletionTimestamp"], None)
+    name = "deletionGracePeriodSeconds"
+    if name in metadata:
+        with errors.stricter():
+            errors.immutable(f"metadata.{name}", metadata[name], old.get(name))

@@ -26,6 +26,7 @@ from steersman.errors import ApiError, bad_request
 from steersman_common import foreign
 
 ALL_VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
+WRITABLE_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,9 +133,9 @@ class Resource:
         record_change: sets transition times in the new object, given the old object and the time (RFC 3339).
         validate: validates a whole object. Its structure and metadata have already been checked.
         validate_update: validates the change from the old object.
-        validate_status: validates a status update.
-        warn: returns warnings for a valid object that is new or whose spec changed. Also receives the old object, or
-            None.
+        prepare_status: completes the status of a status update, given the old object and the time (RFC 3339).
+        validate_status: validates a status update. It must not modify the documents.
+        warn: returns warnings for a valid object that is created or updated. Also receives the old object, or None.
         subresource_updates: subresources that update part of the object, other than a plain `status`.
         columns, row: the table that `get` prints. `row` returns one cell per column, given the document and the time.
         selectable: the dotted paths that field selectors support besides metadata.name and metadata.namespace. Each
@@ -162,6 +163,7 @@ class Resource:
     record_change: Callable[[Document, Document, str], None] = _no_record
     validate: Callable[[Document, ErrorList], None] = _all_valid
     validate_update: Callable[[Document, Document, ErrorList], None] = _all_updates_valid
+    prepare_status: Callable[[Document, Document, str], None] = _no_record
     validate_status: Callable[[Document, Document, ErrorList], None] = _all_updates_valid
     warn: Callable[[Document, Document | None], list[str]] = _no_warnings
     subresource_updates: Mapping[str, SubresourceUpdate] = field(default_factory=dict)
@@ -169,12 +171,12 @@ class Resource:
     columns: tuple[Column, ...] = ()
     row: Callable[[Document, Any], list[Any]] | None = None
     selectable: Mapping[str, str] = field(default_factory=dict)
-    has_generation: bool = False
-    generation_counts_annotations: bool = False  # for kinds that copy their annotations to their dependents
+    has_generation: bool = False  # whether metadata.generation starts at 1, and counts changes of the spec
+    generation_metadata: tuple[str, ...] = ()  # metadata whose changes count too
     graceful: bool = False
     unconditional_update: bool = True  # whether an update may leave resourceVersion out
     create_on_update: bool = False  # whether updating a missing object creates it
-    status_metadata: tuple[str, ...] = ("labels", "annotations")  # metadata that a status update may change
+    status_metadata: tuple[str, ...] = WRITABLE_METADATA  # metadata that a status update may change
     propagation: str | None = ""  # the default propagationPolicy; None: the kind has no dependents and ignores it
     definition: str = ""  # the schema definition's name; empty: look it up by kind
     openapi: Mapping[str, Any] | None = None  # the OpenAPI v3 schema, if Kubernetes publishes none

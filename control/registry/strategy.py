@@ -5,7 +5,9 @@ fields, runs the kind's `prepare_for_create`, and validates. An update copies fi
 the whole object, and then validates the change.
 
 Status and spec have different writers. A plain update therefore keeps the stored status. A status update changes only
-the status and, for most kinds, labels and annotations. `metadata.generation` counts changes of the spec.
+the status and, for most kinds, the metadata. `metadata.generation` counts changes of the spec.
+
+An update may keep a violation that the stored object already has, in its spec or in its status.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from control.registry.codec import copy
 from control.registry.context import IGNORE, Context
 from control.registry.documents import copy_fields, overwrite
 from control.registry.fielderrors import ErrorList, TooManyErrors, added_causes
+from control.registry.kinds.core import finalize_namespace
 from control.registry.resources import Resource, spec_of
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request, conflict
@@ -84,22 +87,18 @@ def prepare_update(
             _validate_metadata(resource, document["metadata"], errors)
             update.validate(document, old, errors)
         case "status" if resource.has_status:
-            is_status_removed = resource.is_custom and "status" not in document
-            overwrite(document, _with_status(document, old, resource.status_metadata))
-            if is_status_removed:
-                del document["status"]
-            _validate_metadata(resource, document["metadata"], errors)
-            resource.validate_status(document, old, errors)
+            _update_status(resource, document, old, context, errors)
         case "finalize" if "finalize" in resource.subresources:
-            finalizers = document.get("spec", {}).get("finalizers", [])
-            overwrite(document, copy(old))
-            document["spec"]["finalizers"] = finalizers
+            finalize_namespace(document, copy(old), errors)
         case _:
             raise ApiError("NotFound", f"{resource.qualified} have no subresource {subresource!r} that can be updated")
     errors.refuse(resource.kind, document["metadata"]["name"], resource.group)
-    if subresource or spec_of(document) == spec_of(old):
+    if subresource:
         return warnings
-    return warnings + resource.warn(document, old) + unsupported.warnings(resource, document)
+    warnings += resource.warn(document, old)
+    if spec_of(document) != spec_of(old):
+        warnings += unsupported.warnings(resource, document)
+    return warnings
 
 
 def _validate_metadata(resource: Resource, meta: Document, errors: ErrorList) -> None:
@@ -111,6 +110,7 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
     if not resource.is_custom and spec_of(document) != spec_of(old):
         old = _in_current_representation(resource, document, old)
     meta = document["metadata"]
+    metadata.validate_deletion_fields(meta, old["metadata"], errors)
     metadata.fill_for_update(meta, old["metadata"])
     if not resource.status_is_data:
         document.pop("status", None)
@@ -122,8 +122,8 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
         changed = spec_of(document) != spec_of(old)
         if resource.status_is_data:
             changed = changed or document.get("status") != old.get("status")
-        if resource.generation_counts_annotations:
-            changed = changed or meta.get("annotations") != old["metadata"].get("annotations")
+        for name in resource.generation_metadata:
+            changed = changed or meta.get(name) != old["metadata"].get(name)
         if changed:
             meta["generation"] = old["metadata"].get("generation", 0) + 1
     if metadata.is_same_but_owners(document, old):
@@ -133,6 +133,27 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
         errors.causes += added_causes(causes, _existing_errors(resource, old))
     metadata.validate_update(meta, old["metadata"], errors)
     resource.validate_update(document, old, errors)
+
+
+def _update_status(resource: Resource, document: Document, old: Document, context: Context, errors: ErrorList) -> None:
+    """Prepare and validate an update of the status subresource."""
+    is_status_removed = resource.is_custom and "status" not in document
+    overwrite(document, _with_status(document, old, resource.status_metadata))
+    if is_status_removed:
+        del document["status"]
+    resource.prepare_status(document, old, context.timestamp)
+    causes = _status_errors(resource, document, old)
+    if causes and not resource.ratchets:
+        causes = added_causes(causes, _status_errors(resource, {"status": {}, **old}, old))
+    errors.causes += causes
+
+
+def _status_errors(resource: Resource, document: Document, old: Document) -> list[Cause]:
+    errors = ErrorList()
+    _validate_metadata(resource, document["metadata"], errors)
+    metadata.validate_update(document["metadata"], old["metadata"], errors)
+    resource.validate_status(document, old, errors)
+    return errors.causes
 
 
 def _validation_errors(resource: Resource, document: Document) -> list[Cause]:

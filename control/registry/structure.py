@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import base64
 import datetime as dt
+import re
 from typing import Any
 
 from control.registry.codec import copy
@@ -23,6 +24,7 @@ from steersman import quantity
 from steersman.clock import parse_time, rfc3339, rfc3339_micro
 
 QUANTITY_PATTERN = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"  # as Kubernetes' message quotes it
+_has_microseconds = re.compile(r":[0-9]{2}[.,][0-9]{6}[Z+-]").search
 
 
 class DecodingError(ValueError):
@@ -172,6 +174,10 @@ def _time(schema: Schema, text: str, path: str) -> str:
     if moment is None or moment.tzinfo is None or "T" not in text:
         raise DecodingError(
             f'parsing time "{text[:60]}" as "2006-01-02T15:04:05Z07:00": it is not an RFC 3339 time (at {path})'
+        )
+    if schema.type == "microtime" and not _has_microseconds(text):
+        raise DecodingError(
+            f'parsing time "{text[:60]}" as "2006-01-02T15:04:05.000000Z07:00": it must have six decimals (at {path})'
         )
     moment = moment.astimezone(dt.UTC)
     return rfc3339(moment) if schema.type == "time" else rfc3339_micro(moment)

@@ -12,6 +12,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
+from control.registry.kinds.statuses import validate_workload_status
 from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
@@ -40,15 +41,12 @@ def template_cells(spec: Mapping[str, Any]) -> list[Any]:
 
 
 def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) -> None:
-    """Validate a workload's selector and pod template, and check that the selector matches the template.
-
-    Each of the `volumeClaimTemplates` counts as a volume of the template, because the pods will have it.
-    """
+    """Validate a workload's selector and pod template, and check that the selector matches the template."""
     selector, template = spec.get("selector"), spec["template"]
-    error_count = len(errors.causes)
+    error_count = errors.binding_count
     if selector is not None:
         validate_selector(selector, "spec.selector", errors)
-    valid = len(errors.causes) == error_count
+    valid = errors.binding_count == error_count
     if selector is None:
         if kind != "daemonset":
             errors.required("spec.selector")
@@ -62,25 +60,23 @@ def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) ->
         errors.invalid("spec.selector", selector, "invalid label selector")
         return
     pod = template["spec"]
-    volume_names = {volume.get("name") for volume in pod.get("volumes", ())}
-    claims = [claim.get("metadata", {}).get("name") for claim in spec.get("volumeClaimTemplates", ())]
-    claim_volumes = [
-        {"name": name, "persistentVolumeClaim": {"claimName": name}}
-        for name in claims
-        if name and name not in volume_names
-    ]
-    full_template = (
-        {**template, "spec": {**pod, "volumes": [*pod.get("volumes", ()), *claim_volumes]}}
-        if claim_volumes
-        else template
-    )
-    validate_template(full_template, "spec.template", errors)
+    validate_template(_with_stateful_fields(spec) if kind == "statefulset" else template, "spec.template", errors)
     if pod.get("restartPolicy") != "Always":
         errors.unsupported("spec.template.spec.restartPolicy", pod.get("restartPolicy"), ("Always",))
     if "activeDeadlineSeconds" in pod:
         errors.forbidden(
             "spec.template.spec.activeDeadlineSeconds", f"pods of a {kind} must run until they are deleted"
         )
+
+
+def _with_stateful_fields(spec: Mapping[str, Any]) -> Document:
+    """Return a StatefulSet's template with its claims as volumes, and without the fields that its controller replaces."""
+    template = spec["template"]
+    pod = {name: value for name, value in template["spec"].items() if name not in ("hostname", "subdomain")}
+    claims = dict.fromkeys(claim.get("metadata", {}).get("name") for claim in spec.get("volumeClaimTemplates", ()))
+    volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims if name]
+    volumes += [volume for volume in pod.get("volumes", ()) if volume.get("name") not in claims]
+    return {**template, "spec": {**pod, "volumes": volumes}}
 
 
 def _default_replica_set(document: Document) -> None:
@@ -135,6 +131,7 @@ REPLICA_SETS = Resource(
     validate=_validate_replica_set,
     warn=of_template("spec", "template"),
     validate_update=immutable("spec.selector"),
+    validate_status=validate_workload_status,
     initial_status=lambda _: {"replicas": 0},
     columns=REPLICA_COLUMNS,
     row=_replica_set_row,
@@ -238,6 +235,7 @@ DEPLOYMENTS = Resource(
     validate=_validate_deployment,
     warn=of_template("spec", "template"),
     validate_update=immutable("spec.selector"),
+    validate_status=validate_workload_status,
     columns=(
         NAME,
         Column("Ready", description="Ready pods out of the desired number"),
@@ -248,8 +246,8 @@ DEPLOYMENTS = Resource(
     ),
     row=_deployment_row,
     has_generation=True,
-    status_metadata=("annotations",),
-    generation_counts_annotations=True,
+    status_metadata=("annotations", "finalizers", "ownerReferences"),
+    generation_metadata=("annotations",),  # they are copied to the ReplicaSets
 )
 
 RESOURCES = (DEPLOYMENTS, REPLICA_SETS)

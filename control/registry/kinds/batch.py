@@ -19,7 +19,9 @@ from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.apps import TEMPLATE_COLUMNS, template_cells
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.jobstatus import parse_indexes, true_conditions, validate_job_status
 from control.registry.kinds.pods.defaults import default_template
+from control.registry.kinds.pods.updates import revert_node_affinity
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Resource
@@ -118,7 +120,7 @@ def _take_finished_status(job: Document) -> None:
         status = msgspec.to_builtins(msgspec.json.decode(annotations.pop(FINISHED_STATUS), type=_FinishedStatus))
     except msgspec.DecodeError as error:
         raise bad_request(f"the annotation {FINISHED_STATUS} must be a Job's status as JSON: {error}") from None
-    if not _true_conditions(status) & {"Complete", "Failed"}:
+    if not true_conditions(status) & {"Complete", "Failed"}:
         raise bad_request(f"the annotation {FINISHED_STATUS} must have the condition Complete or Failed")
     job["status"], job["spec"]["suspend"] = status, False
     if not annotations:
@@ -142,13 +144,20 @@ def _prepare_job(document: Document) -> None:
 def _validate_job(document: Document, errors: ErrorList) -> None:
     spec, meta = document["spec"], document["metadata"]
     _validate_job_spec(spec, "spec", errors)
+    if spec["completionMode"] == "Indexed" and spec.get("completions", 0) > 0:
+        hostname = f"{meta.get('name', '')}-{spec['completions'] - 1}"
+        if formats.dns_label(hostname):
+            with errors.stricter():
+                errors.invalid(
+                    "metadata.name", meta.get("name", ""), f"cannot be used in the pods' host names, such as {hostname}"
+                )
     selector, labels = spec.get("selector"), spec["template"]["metadata"].get("labels", {})
     if selector is None:
         errors.required("spec.selector")
-    error_count = len(errors.causes)
+    error_count = errors.binding_count
     if selector is not None:
         validate_selector(selector, "spec.selector", errors)
-    valid = len(errors.causes) == error_count
+    valid = errors.binding_count == error_count
     if valid and not parsed(selector).matches(labels):
         errors.invalid("spec.template.metadata.labels", labels, "`selector` does not match template `labels`")
     if selector is None or spec.get("manualSelector"):
@@ -174,8 +183,13 @@ def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) ->
     """Validate the spec of a Job, or of a CronJob's Job template."""
     for name in _COUNTS:
         errors.at_least(f"{path}.{name}", spec.get(name), 0)
-    if spec.get("managedBy"):
-        errors.format(f"{path}.managedBy", spec["managedBy"], _domain_path(spec["managedBy"]))
+    if manager := spec.get("managedBy"):
+        errors.format(f"{path}.managedBy", manager, formats.domain_path(manager))
+        if len(manager) > formats.LABEL_MAX:
+            errors.too_long(f"{path}.managedBy", formats.LABEL_MAX)
+    elif manager == "":
+        with errors.stricter():
+            errors.required(f"{path}.managedBy")
     mode, indexed = spec.get("completionMode", "NonIndexed"), spec.get("completionMode") == "Indexed"
     errors.one_of(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
     if indexed:
@@ -200,6 +214,8 @@ def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) ->
                 spec["maxFailedIndexes"],
                 "must be less than or equal to completions when specified",
             )
+    if indexed:
+        _validate_index_limits(spec, path, errors)
     _validate_policies(spec, indexed, path, errors)
     validate_template(spec["template"], f"{path}.template", errors)
     policy = spec["template"]["spec"].get("restartPolicy")
@@ -213,13 +229,17 @@ def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) ->
         )
 
 
-def _domain_path(value: str) -> str | None:
-    domain, slash, rest = value.partition("/")
-    if len(value) > formats.LABEL_MAX:
-        return f"must have at most {formats.LABEL_MAX} characters"
-    if not slash or not rest:
-        return "must be a domain-prefixed path (e.g. 'acme.io/foo')"
-    return formats.dns_subdomain(domain)
+def _validate_index_limits(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Apply the limits that keep the lists of indexes in the status small enough to store."""
+    with errors.stricter():
+        if spec.get("completions", 0) <= MANY_COMPLETIONS or "backoffLimitPerIndex" not in spec:
+            return
+        when = f"when completions are above {MANY_COMPLETIONS} and used with backoff limit per index"
+        if "maxFailedIndexes" not in spec:
+            errors.required(f"{path}.maxFailedIndexes", f"must be specified {when}")
+        for name in ("parallelism", "maxFailedIndexes"):
+            if spec.get(name, 0) > HIGH_PARALLELISM:
+                errors.invalid(f"{path}.{name}", spec[name], f"must be less than or equal to {HIGH_PARALLELISM} {when}")
 
 
 def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors: ErrorList) -> None:
@@ -246,33 +266,25 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
         errors.required(rules_path, "at least one rules must be specified when the successPolicy is specified")
     errors.max_items(rules_path, rules, RULES_MAX)
     for index, rule in enumerate(rules):
-        if "succeededCount" not in rule and "succeededIndexes" not in rule:
-            errors.required(
-                at(rules_path, index), "at least one of succeededCount or succeededIndexes must be specified"
-            )
-        errors.at_least(f"{at(rules_path, index)}.succeededCount", rule.get("succeededCount"), 1)
-        if "succeededIndexes" in rule:
-            errors.format(
-                f"{at(rules_path, index)}.succeededIndexes",
-                rule["succeededIndexes"],
-                _indexes_problem(rule["succeededIndexes"], spec.get("completions", 0)),
-            )
+        _validate_success_rule(rule, spec.get("completions", 0), at(rules_path, index), errors)
 
 
-def _indexes_problem(text: str, completions: int) -> str | None:
-    """Return why an index list such as "0,2-4" is invalid, or None. Indexes must increase and be below `completions`."""
-    last = -1
-    for part in text.split(","):
-        first, dash, end = part.partition("-")
-        if not first.isdecimal() or (dash and not end.isdecimal()):
-            return f"cannot parse {part!r}: write indexes in the form 0,2-4"
-        low, high = int(first), int(end if dash else first)
-        if low <= last or high < low or (dash and high == low):
-            return f"{part!r}: indexes must be in increasing order"
-        if high >= completions:
-            return f"{part!r}: too large index: there are {completions} completions"
-        last = high
-    return None
+def _validate_success_rule(rule: Mapping[str, Any], completions: int, path: str, errors: ErrorList) -> None:
+    if "succeededCount" not in rule and "succeededIndexes" not in rule:
+        errors.required(path, "at least one of succeededCount or succeededIndexes must be specified")
+    possible = completions
+    if "succeededIndexes" in rule:
+        try:
+            possible = sum(map(len, parse_indexes(rule["succeededIndexes"], completions)))
+        except ValueError as error:
+            errors.invalid(f"{path}.succeededIndexes", rule["succeededIndexes"], str(error))
+    count = rule.get("succeededCount", 0)
+    errors.at_least(f"{path}.succeededCount", count, 0)
+    if count > possible:
+        with errors.stricter():
+            errors.invalid(
+                f"{path}.succeededCount", count, f"must be less than or equal to {possible}, the number of indexes"
+            )
 
 
 def _validate_failure_rule(
@@ -329,9 +341,8 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
         errors.immutable(f"spec.{name}", after.get(name), before.get(name))
     new_template, old_template = copy({"t": after["template"]})["t"], before["template"]
     if _is_suspended(old):  # scheduling fields, metadata and resources may change while suspended
-        copy_fields(
-            new_template["spec"], old_template["spec"], "affinity", "nodeSelector", "tolerations", "schedulingGates"
-        )
+        revert_node_affinity(new_template["spec"], old_template["spec"])
+        copy_fields(new_template["spec"], old_template["spec"], "nodeSelector", "tolerations", "schedulingGates")
         copy_fields(new_template["metadata"], old_template["metadata"], "labels", "annotations")
         for kind in ("containers", "initContainers"):
             for new_container, old_container in zip(
@@ -344,36 +355,12 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
 def _is_suspended(job: Document) -> bool:
     """Whether a Job is set to be suspended and has stopped, or never started."""
     status = job.get("status", {})
-    paused = "startTime" not in status or "Suspended" in _true_conditions(status)
+    paused = "startTime" not in status or "Suspended" in true_conditions(status)
     return bool(job["spec"].get("suspend")) and paused and not status.get("active")
 
 
-def _true_conditions(status: Mapping[str, Any]) -> set[str]:
-    return {condition.get("type") for condition in status.get("conditions", ()) if condition.get("status") == "True"}
-
-
-def _validate_job_status(new: Document, old: Document, errors: ErrorList) -> None:
-    status, old_status = new.get("status", {}), old.get("status", {})
-    for name in ("active", "succeeded", "failed", "ready", "terminating"):
-        errors.at_least(f"status.{name}", status.get(name), 0)
-    conditions = _true_conditions(status)
-    if {"Complete", "Failed"} <= conditions:
-        errors.invalid("status.conditions", sorted(conditions), "cannot set Complete=True and Failed=True conditions")
-    if "completionTime" in status and "Complete" not in conditions:
-        errors.invalid(
-            "status.completionTime",
-            status["completionTime"],
-            "cannot set completionTime when there is no Complete=True condition",
-        )
-    for kind in ("Complete", "Failed"):
-        if kind in {c.get("type") for c in old_status.get("conditions", ()) if c.get("status") == "True"} - conditions:
-            errors.invalid(
-                "status.conditions", sorted(conditions), f"cannot disable the terminal {kind}=True condition"
-            )
-
-
 def _job_status(document: Mapping[str, Any]) -> str:
-    conditions = _true_conditions(document.get("status", {}))
+    conditions = true_conditions(document.get("status", {}))
     for name in ("Complete", "Failed"):
         if name in conditions:
             return name
@@ -450,7 +437,7 @@ JOBS = Resource(
     validate=_validate_job,
     warn=_job_warnings,
     validate_update=_validate_job_update,
-    validate_status=_validate_job_status,
+    validate_status=validate_job_status,
     columns=(
         NAME,
         Column("Status", description="Status of the Job"),
@@ -500,6 +487,9 @@ def _validate_cron_job(document: Document, errors: ErrorList) -> None:
         errors.at_least(f"spec.{name}", spec[name], 0)
     job = spec["jobTemplate"]["spec"]
     _validate_job_spec(job, "spec.jobTemplate.spec", errors)
+    if "selector" in job:
+        with errors.stricter():
+            errors.invalid("spec.jobTemplate.spec.selector", job["selector"], "`selector` will be auto-generated")
     if job.get("manualSelector"):
         errors.unsupported("spec.jobTemplate.spec.manualSelector", True, ("nil", "false"))
 

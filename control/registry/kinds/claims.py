@@ -59,11 +59,28 @@ def validate_claim_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -
     for name in ("dataSource", "dataSourceRef"):
         if name in spec:
             _validate_data_source(spec[name], f"{path}.{name}", errors)
+    with errors.stricter():
+        _validate_sources_agree(spec, path, errors)
+        if name := spec.get("volumeAttributesClassName"):
+            errors.format(f"{path}.volumeAttributesClassName", name, formats.dns_subdomain(name))
+
+
+def _validate_sources_agree(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
+    if source is None or reference is None:
+        return
+    if reference.get("namespace"):
+        errors.invalid(path, "dataSource", "may not be specified when dataSourceRef.namespace is specified")
+    elif any(source.get(name) != reference.get(name) for name in ("apiGroup", "kind", "name")):
+        errors.invalid(path, "dataSource", "must match dataSourceRef")
 
 
 def _validate_data_source(source: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     errors.required_fields(path, source, ("name", "kind"))
-    if not source.get("apiGroup") and source.get("kind") != "PersistentVolumeClaim":
+    if group := source.get("apiGroup"):
+        with errors.stricter():
+            errors.format(f"{path}.apiGroup", group, formats.dns_subdomain(group))
+    elif source.get("kind") != "PersistentVolumeClaim":
         errors.invalid(
             path, source.get("kind", ""), "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         )

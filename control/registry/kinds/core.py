@@ -12,11 +12,15 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
-from control.registry import formats
+from control.registry import formats, metadata
+from control.registry.documents import overwrite
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds import services
-from control.registry.kinds.pods import defaults, ephemeral, lifecycle, printing, resize, validation
+from control.registry.kinds.keypairs import key_pair_problem
+from control.registry.kinds.pods import defaults, ephemeral, lifecycle, printing, resize, updates, validation
+from control.registry.kinds.pods import status as pod_status
 from control.registry.kinds.pods.placement import TAINT_EFFECTS
+from control.registry.kinds.pods.resources import validate_amount
 from control.registry.kinds.pods.warnings import of_pod
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
@@ -42,7 +46,37 @@ def _default_namespace(document: Document) -> None:
 
 def _prepare_namespace(document: Document) -> None:
     _default_namespace(document)  # a generated name is known by now
-    document["spec"] = {"finalizers": [NAMESPACE_FINALIZER]}
+    finalizers = document.setdefault("spec", {}).setdefault("finalizers", [])
+    if NAMESPACE_FINALIZER not in finalizers:
+        finalizers.append(NAMESPACE_FINALIZER)
+
+
+def _validate_namespace(document: Document, errors: ErrorList) -> None:
+    with errors.stricter():
+        for name in document.get("spec", {}).get("finalizers", ()):
+            errors.format("spec.finalizers", name, formats.qualified_name(name) or metadata.unqualified_finalizer(name))
+
+
+def finalize_namespace(document: Document, old: Document, errors: ErrorList) -> None:
+    """Turn a request to the `finalize` subresource into `old` with the request's spec.finalizers."""
+    existing = old.get("spec", {}).get("finalizers", ())
+    spec = document.get("spec", {})
+    added = [name for name in spec.get("finalizers", ()) if name not in existing]
+    _validate_namespace({"spec": {"finalizers": added}}, errors)
+    overwrite(document, {**old, "spec": spec})
+
+
+def _prepare_namespace_status(new: Document, _old: Document, _now: str) -> None:
+    new["status"].setdefault("phase", "Active")
+
+
+def _validate_namespace_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    phase, is_deleted = new["status"].get("phase"), "deletionTimestamp" in new["metadata"]
+    with errors.stricter():  # the path has Kubernetes' spelling
+        if is_deleted and phase != "Terminating":
+            errors.invalid("status.Phase", phase, "may only be 'Terminating' if `deletionTimestamp` is not empty")
+        elif not is_deleted and phase != "Active":
+            errors.invalid("status.Phase", phase, "may only be 'Active' if `deletionTimestamp` is empty")
 
 
 def _prepare_namespace_update(new: Document, old: Document) -> None:
@@ -66,6 +100,9 @@ NAMESPACES = Resource(
     default=_default_namespace,
     prepare_for_create=_prepare_namespace,
     prepare_for_update=_prepare_namespace_update,
+    validate=_validate_namespace,
+    prepare_status=_prepare_namespace_status,
+    validate_status=_validate_namespace_status,
     initial_status=lambda _: {"phase": "Active"},
     columns=(NAME, Column("Status", description="Active, or Terminating while its contents are being deleted"), AGE),
     row=_namespace_row,
@@ -75,6 +112,10 @@ NAMESPACES = Resource(
 # --- Node -----------------------------------------------------------------------------------------------------------
 
 ROLE_PREFIX: Final = "node-role.kubernetes.io/"
+OBSOLETE_NODE_FIELDS: Final = {
+    "configSource": "the feature is removed",
+    "externalID": "this field is deprecated, and is unused by Kubernetes",
+}
 
 
 def _default_node(document: Document) -> None:
@@ -103,13 +144,16 @@ def _validate_node(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_node_update(new: Document, old: Document, errors: ErrorList) -> None:
+    if new["spec"].get("externalID") != old.get("spec", {}).get("externalID"):
+        with errors.stricter():
+            errors.forbidden("spec.externalID", "may not be updated")
     for name in ("podCIDR", "podCIDRs", "providerID"):
         before = old.get("spec", {}).get(name)
         if before and new.get("spec", {}).get(name) != before:
             errors.forbidden(f"spec.{name}", "may not change once it is set")
 
 
-def _validate_node_status(new: Document, old: Document, _problems: ErrorList) -> None:
+def _prepare_node_status(new: Document, old: Document, _now: str) -> None:
     """Copy a change in an extended resource's capacity to allocatable, unless the update changes allocatable too."""
     status, before = new["status"], old.get("status", {})
     capacity, old_capacity = status.get("capacity", {}), before.get("capacity", {})
@@ -123,12 +167,24 @@ def _validate_node_status(new: Document, old: Document, _problems: ErrorList) ->
                 allocatable[name] = capacity[name]
 
 
+def _validate_node_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    status = new["status"]
+    with errors.stricter():
+        for kind in ("capacity", "allocatable"):
+            for name, amount in status.get(kind, {}).items():
+                validate_amount(name, amount, f"status.{kind}.{name}", errors)
+        addresses: set[str] = set()
+        for index, address in enumerate(status.get("addresses", ())):
+            errors.unique(at("status.addresses", index), f"{address.get('type')} {address.get('address')}", addresses)
+
+
 def _prepare_node_update(new: Document, old: Document) -> None:
-    """Keep the stored podCIDR, podCIDRs and providerID if the update omits them. Always keep the conditions' fields."""
+    """Keep the conditions' fields, which belong to the status."""
     conditionfields.store(new["metadata"], conditionfields.stored(old["metadata"]))
-    for name in ("podCIDR", "podCIDRs", "providerID"):
-        if name in old.get("spec", {}):
-            new.setdefault("spec", {}).setdefault(name, old["spec"][name])
+
+
+def _node_warnings(document: Document, _old: Document | None) -> list[str]:
+    return [f"spec.{name}: {text}" for name, text in OBSOLETE_NODE_FIELDS.items() if name in document["spec"]]
 
 
 def node_status_text(document: Mapping[str, Any]) -> str:
@@ -176,7 +232,9 @@ NODES = Resource(
     prepare_for_update=_prepare_node_update,
     validate=_validate_node,
     validate_update=_validate_node_update,
+    prepare_status=_prepare_node_status,
     validate_status=_validate_node_status,
+    warn=_node_warnings,
     initial_status=lambda document: document.get("status", {}),  # an agent registers its node with a status
     columns=(
         NAME,
@@ -228,8 +286,10 @@ PODS = Resource(
     prepare_for_update=lifecycle.carry,
     validate=_validate_new_or_changed_pod,
     warn=of_pod,
-    validate_update=validation.validate_pod_update,
-    validate_status=lifecycle.validate_status,
+    validate_update=updates.validate_pod_update,
+    prepare_status=pod_status.prepare,
+    validate_status=pod_status.validate,
+    status_metadata=("labels", "annotations", "finalizers"),
     initial_status=lifecycle.initial_status,
     columns=printing.COLUMNS,
     row=printing.row,
@@ -260,10 +320,12 @@ SERVICES = Resource(
     subresources=("status", "proxy"),
     name_format=formats.dns_label,
     default=services.default,
+    prepare_for_create=services.prepare_for_create,
     prepare_for_update=services.prepare_for_update,
     validate=services.validate,
     warn=services.warn,
     validate_update=services.validate_update,
+    validate_status=services.validate_status,
     initial_status=lambda _: {"loadBalancer": {}},
     columns=services.COLUMNS,
     row=services.row,
@@ -353,14 +415,34 @@ def _validate_secret(document: Document, errors: ErrorList) -> None:
         if key not in data:
             errors.required(keyed("data", key), f"required in a secret of type {kind}")
         elif key.startswith(".docker"):
-            try:
-                json.loads(base64.b64decode(data[key]))
-            except ValueError as error:
-                errors.invalid(keyed("data", key), "<secret contents redacted>", f"is not JSON: {error}")
+            _validate_docker_config(data[key], keyed("data", key), errors)
+        elif key == "ssh-privatekey" and not data[key]:
+            with errors.stricter():
+                errors.required(keyed("data", key), "must not be empty")
     if kind == "kubernetes.io/basic-auth" and not {"username", "password"} & data.keys():
-        errors.required("data[username]", f"a secret of type {kind} must have username, password or both")
+        for key in ("username", "password"):
+            errors.required(keyed("data", key), f"a secret of type {kind} must have username, password or both")
     if kind == SERVICE_ACCOUNT_TOKEN and not document["metadata"].get("annotations", {}).get(SERVICE_ACCOUNT_NAME):
         errors.required(keyed("metadata.annotations", SERVICE_ACCOUNT_NAME))
+
+
+def _validate_docker_config(encoded: str, path: str, errors: ErrorList) -> None:
+    try:
+        config = json.loads(base64.b64decode(encoded))
+    except ValueError as error:
+        errors.invalid(path, "<secret contents redacted>", f"is not JSON: {error}")
+        return
+    if not isinstance(config, dict | None):
+        with errors.stricter():
+            errors.invalid(path, "<secret contents redacted>", "must be a JSON object")
+
+
+def _secret_warnings(document: Document, _old: Document | None) -> list[str]:
+    if document["type"] != "kubernetes.io/tls":
+        return []
+    data = document.get("data", {})
+    problem = key_pair_problem(base64.b64decode(data.get("tls.crt", "")), base64.b64decode(data.get("tls.key", "")))
+    return [problem] if problem else []
 
 
 def _validate_secret_update(new: Document, old: Document, errors: ErrorList) -> None:
@@ -376,6 +458,7 @@ SECRETS = Resource(
     default=_default_secret,
     validate=_validate_secret,
     validate_update=_validate_secret_update,
+    warn=_secret_warnings,
     columns=(
         NAME,
         Column("Type", description="Type of the secret"),

@@ -9,8 +9,9 @@ import datetime as dt
 from typing import Any
 
 from control.registry import formats
-from control.registry.fielderrors import ErrorList, at, keyed
+from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.pods.warnings import deprecated_node_labels
 from control.registry.kinds.storage import PARAMETERS_LIMIT
 from control.registry.resources import Column, Resource, immutable
 from control.registry.selectors import validate_selector
@@ -56,6 +57,19 @@ def _validate_driver(document: Document, errors: ErrorList) -> None:
         errors.invalid("spec.nodeAllocatableUpdatePeriodSeconds", period, "must be greater than or equal to 10")
 
 
+def _prepare_driver(document: Document) -> None:
+    del document["metadata"]["generation"]  # as in Kubernetes, it first appears when the spec changes
+
+
+def _driver_warnings(document: Document, old: Document | None) -> list[str]:
+    spec = document["spec"]
+    old_requests = old["spec"].get("tokenRequests") if old is not None else None
+    if spec.get("tokenRequests") in (None, old_requests) or "serviceAccountTokenInSecrets" in spec:
+        return []
+    advice = "if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes"
+    return [f"spec.serviceAccountTokenInSecrets is unset; {advice}"]
+
+
 def _driver_row(document: Document, now: dt.datetime) -> list[Any]:
     spec = document["spec"]
     audiences = [request.get("audience", "") for request in spec.get("tokenRequests", ())]
@@ -78,7 +92,9 @@ CSI_DRIVERS = Resource(
     plural="csidrivers",
     namespaced=False,
     default=_default_driver,
+    prepare_for_create=_prepare_driver,
     validate=_validate_driver,
+    warn=_driver_warnings,
     validate_update=immutable("spec.attachRequired", "spec.volumeLifecycleModes"),
     columns=(
         NAME,
@@ -91,6 +107,7 @@ CSI_DRIVERS = Resource(
         AGE,
     ),
     row=_driver_row,
+    has_generation=True,
     unconditional_update=False,
 )
 
@@ -159,6 +176,7 @@ CSI_CAPACITIES = Resource(
     kind="CSIStorageCapacity",
     plural="csistoragecapacities",
     validate=_validate_capacity,
+    warn=lambda document, _old: list(deprecated_node_labels(document.get("nodeTopology", {}), "nodeTopology")),
     validate_update=immutable("nodeTopology", "storageClassName"),
     columns=(
         NAME,
@@ -189,9 +207,18 @@ def _validate_attachment(document: Document, errors: ErrorList) -> None:
         errors.forbidden("spec.source", "may not specify both inlineVolumeSpec and persistentVolumeName")
     elif not source.get("persistentVolumeName") and "inlineVolumeSpec" not in source:
         errors.required("spec.source", "must specify one of inlineVolumeSpec and persistentVolumeName")
-    for key, value in document.get("status", {}).get("attachmentMetadata", {}).items():
-        if len(value) > PARAMETERS_LIMIT:
-            errors.too_long(keyed("status.attachmentMetadata", key), PARAMETERS_LIMIT)
+
+
+def _validate_attachment_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    status = new["status"]
+    with errors.stricter():
+        size = sum(
+            len(key.encode()) + len(value.encode()) for key, value in status.get("attachmentMetadata", {}).items()
+        )
+        if size > PARAMETERS_LIMIT:
+            errors.too_long("status.attachmentMetadata", PARAMETERS_LIMIT)
+        for name in ("attachError", "detachError"):
+            errors.at_least(f"status.{name}.errorCode", status.get(name, {}).get("errorCode"), 0)
 
 
 VOLUME_ATTACHMENTS = Resource(
@@ -204,6 +231,7 @@ VOLUME_ATTACHMENTS = Resource(
     default=_default_attachment,
     validate=_validate_attachment,
     validate_update=immutable("spec"),
+    validate_status=_validate_attachment_status,
     initial_status=lambda _: {"attached": False},
     columns=(
         NAME,

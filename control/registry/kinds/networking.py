@@ -16,6 +16,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.kinds.pods.handlers import validate_port_or_name
+from control.registry.kinds.statuses import validate_balancer_addresses
 from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created, list_text
@@ -184,6 +185,7 @@ INGRESSES = Resource(
     subresources=("status",),
     default=default_spec,
     validate=_validate_ingress,
+    validate_status=validate_balancer_addresses,
     warn=_ingress_warnings,
     initial_status=lambda _: {"loadBalancer": {}},
     columns=(
@@ -212,12 +214,7 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
     controller = spec.get("controller", "")
     if len(controller) > CONTROLLER_MAX:
         errors.too_long("spec.controller", CONTROLLER_MAX)
-    if not controller:
-        errors.required("spec.controller")
-    else:
-        domain, slash, rest = controller.partition("/")
-        if not slash or not rest or formats.dns_subdomain(domain):
-            errors.invalid("spec.controller", controller, "must be a domain-prefixed path (e.g. 'acme.io/foo')")
+    errors.required_format("spec.controller", controller, formats.domain_path)
     parameters = spec.get("parameters")
     if parameters is None:
         return
@@ -269,8 +266,7 @@ def _default_policy(document: Document) -> None:
         spec["policyTypes"] = ["Ingress", "Egress"] if spec.get("egress") else ["Ingress"]
     for rule in (*spec.get("ingress", ()), *spec.get("egress", ())):
         for port in rule.get("ports", ()):
-            if not port.get("protocol"):
-                port["protocol"] = "TCP"
+            port.setdefault("protocol", "TCP")
 
 
 def _validate_policy(document: Document, errors: ErrorList) -> None:

@@ -12,11 +12,12 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.codec import copy
+from control.registry.documents import copy_fields, value_at
 from control.registry.fielderrors import ErrorList, keyed
 from control.registry.kinds.claims import default_claim_spec, modes_text, validate_claim_spec, validate_modes
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_node_selector
-from control.registry.kinds.pods.warnings import of_claim, of_volume
+from control.registry.kinds.pods.warnings import CLASS_ANNOTATION, of_claim, of_volume
 from control.registry.kinds.storage import protect
 from control.registry.resources import Column, Resource
 from control.registry.tables import UNSET, created
@@ -26,7 +27,16 @@ from steersman.document import Document
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
-CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"  # replaced by storageClassName in Kubernetes 1.6
+CLAIM_IS_IMMUTABLE: Final = (
+    "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
+)
+RESIZE_STATUSES: Final = (
+    "ControllerResizeInProgress",
+    "ControllerResizeInfeasible",
+    "NodeResizeInProgress",
+    "NodeResizeInfeasible",
+    "NodeResizePending",
+)
 # The fields of a PersistentVolume's spec that are not volume sources.
 _NOT_SOURCES: Final = frozenset(
     (
@@ -142,16 +152,21 @@ def _validate_affinity(affinity: Mapping[str, Any] | None, errors: ErrorList) ->
 
 
 def _validate_volume_update(new: Document, old: Document, errors: ErrorList) -> None:
-    before, after = old["spec"], new["spec"]
+    before, after = old["spec"], copy({"spec": new["spec"]})["spec"]
+    if "csi" in after and "controllerExpandSecretRef" not in before.get("csi", {}):
+        after["csi"].pop("controllerExpandSecretRef", None)  # it may be added, to make an old volume expandable
     for kind in sorted({*before, *after} - _NOT_SOURCES):
         if before.get(kind) != after.get(kind):
             errors.forbidden(
                 "spec.persistentvolumesource", f"spec.{kind} may not change: the source is immutable after creation"
             )
             break
-    errors.immutable("spec.volumeMode", after.get("volumeMode"), before.get("volumeMode"))
+    errors.immutable("volumeMode", after.get("volumeMode"), before.get("volumeMode"))
     if before.get("nodeAffinity") is not None:
-        errors.immutable("spec.nodeAffinity", after.get("nodeAffinity"), before["nodeAffinity"])
+        errors.immutable("nodeAffinity", after.get("nodeAffinity"), before["nodeAffinity"])
+    if "volumeAttributesClassName" in before and "volumeAttributesClassName" not in after:
+        with errors.stricter():
+            errors.forbidden("spec.volumeAttributesClassName", "update from non-nil value to nil is forbidden")
 
 
 def _volume_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -172,9 +187,19 @@ def _volume_row(document: Document, now: dt.datetime) -> list[Any]:
     ]
 
 
-def _validate_volume_status(new: Document, _old: Document, errors: ErrorList) -> None:
-    phase = new.get("status", {}).get("phase", "")
-    errors.one_of("status.phase", phase, ("", "Pending", "Available", "Bound", "Released", "Failed"))
+def _prepare_volume_status(new: Document, old: Document, now: str) -> None:
+    """Record when the phase changed, unless the update sets that time itself."""
+    status, old_status = new["status"], old.get("status", {})
+    old_time = old_status.get("lastPhaseTransitionTime")
+    if status.setdefault("phase", "Pending") != old_status.get("phase"):
+        if status.get("lastPhaseTransitionTime") in (None, old_time):
+            status["lastPhaseTransitionTime"] = now
+    elif old_time:
+        status.setdefault("lastPhaseTransitionTime", old_time)
+
+
+def _initial_volume_status(document: Document) -> Document:
+    return {"phase": "Pending", "lastPhaseTransitionTime": document["metadata"]["creationTimestamp"]}
 
 
 PERSISTENT_VOLUMES = Resource(
@@ -190,8 +215,8 @@ PERSISTENT_VOLUMES = Resource(
     validate=_validate_volume,
     warn=of_volume,
     validate_update=_validate_volume_update,
-    validate_status=_validate_volume_status,
-    initial_status=lambda _: {"phase": "Pending"},
+    prepare_status=_prepare_volume_status,
+    initial_status=_initial_volume_status,
     columns=(
         NAME,
         Column("Capacity", description="Capacity of the volume"),
@@ -215,16 +240,16 @@ def _default_claim(document: Document) -> None:
     spec = document.setdefault("spec", {})
     default_claim_spec(spec)
     spec.setdefault("resources", {})
+    _sync_data_sources(spec)
+
+
+def _sync_data_sources(spec: Document) -> None:
+    """Copy dataSource to dataSourceRef, or the reverse, if only one is set."""
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
-    if source and not reference:  # dataSource and dataSourceRef are kept in sync
+    if source and not reference:
         spec["dataSourceRef"] = dict(source)
     elif reference and not source and not reference.get("namespace"):
-        group = reference.get("apiGroup") or ""
-        if (group, reference.get("kind")) in (
-            ("", "PersistentVolumeClaim"),
-            ("snapshot.storage.k8s.io", "VolumeSnapshot"),
-        ):
-            spec["dataSource"] = dict(reference)
+        spec["dataSource"] = {name: value for name, value in reference.items() if name != "namespace"}
 
 
 def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> None:
@@ -232,33 +257,51 @@ def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> N
 
     The allowed changes are cancelled out in copies of the two specs, which must then be equal.
     """
-    before, after = old["spec"], copy({"spec": new["spec"]})["spec"]
-    bound = old.get("status", {}).get("phase") == "Bound"
-    # a default class may be assigned retroactively
-    if not before.get("volumeName") and "storageClassName" not in before:
-        after.pop("storageClassName", None)
-    if not before.get("volumeName") and after.get("volumeName"):  # this update binds the claim
-        after.pop("volumeName")
-        if "storageClassName" in after and not before.get("storageClassName"):
-            after["storageClassName"] = before.get("storageClassName", after["storageClassName"])
-    requested, old_request = (spec.get("resources", {}).get("requests", {}).get("storage") for spec in (after, before))
-    if bound and requested != old_request:
-        capacity = old.get("status", {}).get("capacity", {}).get("storage", "0")
-        shrinks = (
-            requested is not None
-            and old_request is not None
-            and quantity.parse(requested) < quantity.parse(old_request)
-        )
-        if shrinks and quantity.parse(requested) <= quantity.parse(capacity):
-            errors.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
-        after.setdefault("resources", {}).setdefault("requests", {})["storage"] = old_request
-    if "volumeAttributesClassName" in after:
-        before = {**before, "volumeAttributesClassName": after["volumeAttributesClassName"]}
+    before, after = copy({"spec": old["spec"]})["spec"], copy({"spec": new["spec"]})["spec"]
+    status = old.get("status", {})
+    _sync_data_sources(before)
+    if not before.get("volumeName"):
+        copy_fields(after, before, "volumeName")
+    if _validate_class_change(new, old, errors):
+        del after["storageClassName"]
+    requested, old_request = (value_at(spec, ("resources", "requests", "storage")) for spec in (after, before))
+    size = quantity.parse(requested or "0")
+    if size < quantity.parse(old_request or "0") and size <= quantity.parse(
+        value_at(status, ("capacity", "storage")) or "0"
+    ):
+        errors.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
+    if requested and (status.get("phase") == "Bound" or size == quantity.parse(old_request or "0")):
+        after["resources"]["requests"]["storage"] = old_request
+    _validate_attributes_change(after, before, status, errors)
+    copy_fields(after, before, "volumeAttributesClassName")
     if after != before:
-        errors.forbidden(
-            "spec",
-            "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims",
-        )
+        errors.forbidden("spec", CLAIM_IS_IMMUTABLE)
+    errors.immutable("volumeMode", after.get("volumeMode"), before.get("volumeMode"))
+
+
+def _validate_class_change(new: Document, old: Document, errors: ErrorList) -> bool:
+    """Check the legacy class annotation. Return whether the update validly gives a claim its first storageClassName."""
+    annotated, old_annotated = (claim["metadata"].get("annotations", {}).get(CLASS_ANNOTATION) for claim in (new, old))
+    name = new["spec"].get("storageClassName")
+    sets_name = name is not None and "storageClassName" not in old["spec"] and old_annotated in (None, name)
+    if not (sets_name and annotated is None):  # the field may replace the annotation
+        with errors.stricter():
+            errors.immutable(f"metadata.annotations.{CLASS_ANNOTATION}", annotated or "", old_annotated or "")
+    return sets_name
+
+
+def _validate_attributes_change(spec: Document, old_spec: Document, status: Document, errors: ErrorList) -> None:
+    name = spec.get("volumeAttributesClassName")
+    if name == old_spec.get("volumeAttributesClassName"):
+        return
+    with errors.stricter():
+        if status.get("phase") != "Bound":
+            errors.forbidden("spec", CLAIM_IS_IMMUTABLE)
+        if not name and "currentVolumeAttributesClassName" in status:
+            errors.forbidden(
+                "spec.volumeAttributesClassName",
+                "may not be removed while status.currentVolumeAttributesClassName is set",
+            )
 
 
 def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -277,12 +320,28 @@ def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
     ]
 
 
+def _prepare_claim_status(new: Document, _old: Document, _now: str) -> None:
+    new["status"].setdefault("phase", "Pending")
+
+
 def _validate_claim_status(new: Document, _old: Document, errors: ErrorList) -> None:
-    status = new.get("status", {})
-    errors.one_of("status.phase", status.get("phase", ""), ("", "Pending", "Bound", "Lost"))
-    for name, amount in status.get("capacity", {}).items():
+    status = new["status"]
+    _refuse_negative(status, "capacity", errors)
+    with errors.stricter():
+        _refuse_negative(status, "allocatedResources", errors)
+        for field in ("allocatedResources", "allocatedResourceStatuses"):
+            for name in status.get(field, ()):
+                errors.format(f"status.{field}", name, formats.qualified_name(name))
+                if "/" not in name or "kubernetes.io/" in name:
+                    errors.one_of(f"status.{field}", name, ("storage",))
+        for resize_status in status.get("allocatedResourceStatuses", {}).values():
+            errors.one_of("status.allocatedResourceStatuses", resize_status, RESIZE_STATUSES)
+
+
+def _refuse_negative(status: Document, field: str, errors: ErrorList) -> None:
+    for name, amount in status.get(field, {}).items():
         if quantity.parse(amount) < 0:
-            errors.invalid(keyed("status.capacity", name), amount, "must be greater than or equal to 0")
+            errors.invalid(keyed(f"status.{field}", name), amount, "must be greater than or equal to 0")
 
 
 PERSISTENT_VOLUME_CLAIMS = Resource(
@@ -297,6 +356,7 @@ PERSISTENT_VOLUME_CLAIMS = Resource(
     validate=lambda document, errors: validate_claim_spec(document["spec"], "spec", errors),
     warn=of_claim,
     validate_update=_validate_claim_update,
+    prepare_status=_prepare_claim_status,
     validate_status=_validate_claim_status,
     initial_status=lambda _: {"phase": "Pending"},
     columns=(

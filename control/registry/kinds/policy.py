@@ -9,6 +9,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.apps import validate_count, validate_share
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.statuses import validate_conditions
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.selectors import validate_selector
 from control.registry.tables import created
@@ -37,6 +38,8 @@ def _validate(document: Document, errors: ErrorList) -> None:
 def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
     for name in COUNTS:
         errors.at_least(f"status.{name}", new.get("status", {}).get(name), 0)
+    with errors.stricter():
+        validate_conditions(new["status"].get("conditions", ()), "status.conditions", errors)
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:

@@ -14,6 +14,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.resources import STANDARD as STANDARD_RESOURCES
+from control.registry.kinds.pods.resources import is_exact
 from control.registry.resources import Column, Resource, default_spec
 from control.registry.tables import created
 from steersman import quantity
@@ -135,12 +136,25 @@ def _validate_term(term: Mapping[str, Any], hard: Mapping[str, Any], path: str, 
 
 def _validate_quota_update(new: Document, old: Document, errors: ErrorList) -> None:
     errors.immutable("spec.scopes", sorted(new["spec"].get("scopes", ())), sorted(old["spec"].get("scopes", ())))
-    errors.immutable("spec.scopeSelector", new["spec"].get("scopeSelector"), old["spec"].get("scopeSelector"))
 
 
 def _validate_quota_status(new: Document, _old: Document, errors: ErrorList) -> None:
     for name in ("hard", "used"):
         _validate_amounts(new.get("status", {}).get(name, {}), f"status.{name}", errors)
+
+
+def _quota_warnings(document: Document, old: Document | None) -> list[str]:
+    """Warn if a new quota allows more requests than limits."""
+    if old is not None:
+        return []
+    hard, warnings = document["spec"].get("hard", {}), []
+    for name in COMPUTE:
+        request, limit = f"requests.{name}", f"limits.{name}"
+        if request not in hard and name != "ephemeral-storage":
+            request = name
+        if request in hard and limit in hard and quantity.parse(hard[request]) > quantity.parse(hard[limit]):
+            warnings.append(f"ResourceQuota {request} ({hard[request]}) should be less than {limit} ({hard[limit]})")
+    return warnings
 
 
 def _quota_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -163,6 +177,7 @@ RESOURCE_QUOTAS = Resource(
     validate=_validate_quota,
     validate_update=_validate_quota_update,
     validate_status=_validate_quota_status,
+    warn=_quota_warnings,
     columns=(
         NAME,
         Column("Request", description="Usage and hard limit of each request and object count"),
@@ -173,6 +188,18 @@ RESOURCE_QUOTAS = Resource(
 )
 
 # --- LimitRange -----------------------------------------------------------------------------------------------------
+
+
+LIMIT_TYPES: Final = ("Container", "PersistentVolumeClaim", "Pod")
+# The pairs of amounts that must be in order, and the one that an error names.
+_ORDERED_LIMITS: Final = (
+    ("min", "max", "min"),
+    ("min", "defaultRequest", "defaultRequest"),
+    ("defaultRequest", "max", "defaultRequest"),
+    ("defaultRequest", "default", "defaultRequest"),
+    ("min", "default", "default"),
+    ("default", "max", "default"),
+)
 
 
 def _default_limits(document: Document) -> None:
@@ -201,6 +228,9 @@ def _validate_limits(document: Document, errors: ErrorList) -> None:
             errors.required(f"{item_path}.type")
         elif problem := formats.qualified_name(kind):
             errors.invalid(f"{item_path}.type", kind, problem)
+        elif "/" not in kind and kind not in LIMIT_TYPES:
+            with errors.stricter():
+                errors.invalid(f"{item_path}.type", kind, "must be a standard limit type or fully qualified")
         errors.unique(f"{item_path}.type", kind, seen)
         _validate_limit(limit, kind, item_path, errors)
 
@@ -213,13 +243,25 @@ def _validate_limit(limit: Mapping[str, Any], kind: str, path: str, errors: Erro
         errors.required(
             f"{path}.limits", "either minimum or maximum storage value is required, but neither was provided"
         )
-    names = sorted({name for part in limit.values() if isinstance(part, dict) for name in part})
-    for name in names:
-        if problem := formats.qualified_name(name):
-            errors.invalid(keyed(path, name), name, problem)
-        elif "/" not in name and name not in (*STANDARD_RESOURCES, "storage") and not name.startswith("hugepages-"):
-            errors.invalid(keyed(path, name), name, "must be a standard limit type or fully qualified")
+    names: set[str] = set()
+    for key, amounts in limit.items():
+        if not isinstance(amounts, dict):
+            continue
+        names.update(amounts)
+        for name in amounts:
+            _validate_limit_name(name, kind, keyed(f"{path}.{key}", name), errors)
+    for name in sorted(names):
         _validate_order(limit, name, path, errors)
+
+
+def _validate_limit_name(name: str, kind: str, path: str, errors: ErrorList) -> None:
+    if problem := formats.qualified_name(name):
+        errors.invalid(path, name, problem)
+    elif "/" not in name and name not in (*STANDARD_RESOURCES, "storage") and not name.startswith("hugepages-"):
+        errors.invalid(path, name, "must be a standard resource type or fully qualified")
+    elif name == "storage" and kind in ("Container", "Pod"):
+        with errors.stricter():
+            errors.invalid(path, name, "must be a standard resource for containers")
 
 
 def _validate_order(limit: Mapping[str, Any], name: str, path: str, errors: ErrorList) -> None:
@@ -229,15 +271,18 @@ def _validate_order(limit: Mapping[str, Any], name: str, path: str, errors: Erro
         for key in ("min", "defaultRequest", "default", "max", "maxLimitRequestRatio")
         if name in limit.get(key, {})
     }
-    order = ("min", "defaultRequest", "default", "max")
-    for index, low in enumerate(order):
-        for high in order[index + 1 :]:
-            if low in values and high in values and values[low] > values[high]:
-                errors.invalid(
-                    keyed(f"{path}.{low}", name),
-                    limit[low][name],
-                    f"{low} value {limit[low][name]} is greater than {high} value {limit[high][name]}",
-                )
+    for low, high, named in _ORDERED_LIMITS:
+        if low in values and high in values and values[low] > values[high]:
+            detail = f"{low} value {limit[low][name]} is greater than {high} value {limit[high][name]}"
+            errors.invalid(keyed(f"{path}.{named}", name), limit[named][name], detail)
+    if (
+        is_exact(name)
+        and {"default", "defaultRequest"} <= values.keys()
+        and values["defaultRequest"] < values["default"]
+    ):
+        with errors.stricter():
+            detail = f"must equal the default value {limit['default'][name]}, because {name} cannot be overcommitted"
+            errors.invalid(keyed(f"{path}.defaultRequest", name), limit["defaultRequest"][name], detail)
     ratio = values.get("maxLimitRequestRatio")
     if ratio is None:
         return

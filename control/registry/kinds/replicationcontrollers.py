@@ -14,6 +14,7 @@ from control.registry.kinds.core import NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
+from control.registry.kinds.statuses import validate_workload_status
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column, Resource
 from control.registry.tables import selector_text
@@ -55,15 +56,6 @@ def _validate_controller(document: Document, errors: ErrorList) -> None:
         )
 
 
-def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
-    status = new.get("status", {})
-    for name in ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration"):
-        errors.at_least(f"status.{name}", status.get(name), 0)
-    for name in ("fullyLabeledReplicas", "readyReplicas", "availableReplicas"):
-        if status.get(name, 0) > status.get("replicas", 0):
-            errors.invalid(f"status.{name}", status[name], "cannot be greater than status.replicas")
-
-
 def _controller_row(document: Document, now: dt.datetime) -> list[Any]:
     return replica_row(document, {"matchLabels": document["spec"].get("selector", {})}, now)
 
@@ -79,7 +71,7 @@ REPLICATION_CONTROLLERS = Resource(
     default=_default_controller,
     validate=_validate_controller,
     warn=of_template("spec", "template"),
-    validate_status=_validate_status,
+    validate_status=validate_workload_status,
     initial_status=lambda _: {"replicas": 0},
     columns=REPLICA_COLUMNS,
     row=_controller_row,

@@ -11,6 +11,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_tolerations
 from control.registry.kinds.pods.resources import validate_resources
 from control.registry.kinds.pods.validation import PREEMPTION_POLICIES
+from control.registry.kinds.pods.warnings import NODE_LABELS
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
@@ -34,6 +35,10 @@ SYSTEM_CLASSES: Final[dict[str, tuple[int, str]]] = {
 def _default_priority(document: Document) -> None:
     document.setdefault("value", 0)
     document.setdefault("preemptionPolicy", "PreemptLowerPriority")
+
+
+def _prepare_priority(document: Document) -> None:
+    document["metadata"]["generation"] = 1  # as in Kubernetes, no update raises it
 
 
 def _validate_priority(document: Document, errors: ErrorList) -> None:
@@ -66,6 +71,7 @@ PRIORITY_CLASSES = Resource(
     short_names=("pc",),
     namespaced=False,
     default=_default_priority,
+    prepare_for_create=_prepare_priority,
     validate=_validate_priority,
     validate_update=_validate_priority_update,
     columns=(
@@ -82,7 +88,6 @@ PRIORITY_CLASSES = Resource(
         created(document, now),
         document.get("preemptionPolicy", ""),
     ],
-    has_generation=True,
 )
 
 # --- RuntimeClass ---------------------------------------------------------------------------------------------------
@@ -103,6 +108,11 @@ def _validate_runtime(document: Document, errors: ErrorList) -> None:
             errors.duplicate(f"scheduling.tolerations[{index}]", toleration)
 
 
+def _runtime_warnings(document: Document, _old: Document | None) -> list[str]:
+    selector = document.get("scheduling", {}).get("nodeSelector", ())
+    return [f"scheduling.nodeSelector: {NODE_LABELS[key]}" for key in selector if key in NODE_LABELS]
+
+
 def _runtime_row(document: Document, now: dt.datetime) -> list[Any]:
     return [document["metadata"]["name"], document.get("handler", ""), created(document, now)]
 
@@ -114,6 +124,7 @@ RUNTIME_CLASSES = Resource(
     plural="runtimeclasses",
     namespaced=False,
     validate=_validate_runtime,
+    warn=_runtime_warnings,
     validate_update=immutable("handler"),
     columns=(NAME, Column("Handler", description="The runtime handler that runs the containers"), AGE),
     row=_runtime_row,

@@ -2,9 +2,30 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Resource
 from control.registry.tables import created
+from steersman.document import Document
+
+MOUNTABLE_SECRETS: Final = "kubernetes.io/enforce-mountable-secrets"
+
+
+def _keep_secret_names(document: Document, _old: Document | None = None) -> None:
+    """Reduce the references to Secrets to their names, because an account can only use those of its namespace."""
+    if "secrets" in document:
+        document["secrets"] = [{"name": secret["name"]} if "name" in secret else {} for secret in document["secrets"]]
+
+
+def _warnings(document: Document, old: Document | None) -> list[str]:
+    if old is not None and MOUNTABLE_SECRETS in old["metadata"].get("annotations", ()):
+        return []
+    if MOUNTABLE_SECRETS not in document["metadata"].get("annotations", ()):
+        return []
+    advice = "prefer separate namespaces to isolate access to mounted secrets"
+    return [f"metadata.annotations[{MOUNTABLE_SECRETS}]: deprecated in v1.32+; {advice}"]
+
 
 SERVICE_ACCOUNTS = Resource(
     group="",
@@ -13,6 +34,9 @@ SERVICE_ACCOUNTS = Resource(
     plural="serviceaccounts",
     short_names=("sa",),
     subresources=("token",),
+    prepare_for_create=_keep_secret_names,
+    prepare_for_update=_keep_secret_names,
+    warn=_warnings,
     columns=(NAME, AGE),
     row=lambda document, now: [document["metadata"]["name"], created(document, now)],
 )

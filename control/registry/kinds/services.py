@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import datetime as dt
 import ipaddress
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.kinds.pods.handlers import validate_port_or_name
+from control.registry.kinds.pods.warnings import noncanonical_ip
+from control.registry.kinds.statuses import INGRESS_PATH, balancer_ingress, validate_balancer_addresses
 from control.registry.metadata import validate_labels
 from control.registry.resources import Column
 from control.registry.tables import NONE, created, selector_text
@@ -74,11 +76,19 @@ def default(document: dict[str, Any]) -> None:
                 ingress.setdefault("ipMode", "VIP")
 
 
+def prepare_for_create(document: dict[str, Any]) -> None:
+    if document["spec"]["type"] == "ExternalName":
+        document["spec"].pop("internalTrafficPolicy", None)
+
+
 def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
     """Keep the addresses and ports that were allocated, where the update leaves them out."""
     spec, old_spec = new["spec"], old["spec"]
     _drop_obsolete_fields(spec, old_spec)
+    if spec["type"] != "LoadBalancer" and balancer_ingress(new):
+        new["status"] = {**new["status"], "loadBalancer": {}}
     if spec["type"] == "ExternalName":
+        spec.pop("internalTrafficPolicy", None)
         if old_spec["type"] != "ExternalName":  # the cluster IP is released
             for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
                 if spec.get(name) == old_spec.get(name):
@@ -88,19 +98,26 @@ def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
         for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
             if not spec.get(name) and old_spec.get(name):
                 spec[name] = old_spec[name]
+        if spec.get("clusterIP") != old_spec.get("clusterIP") and spec.get("clusterIPs") == old_spec.get("clusterIPs"):
+            spec["clusterIPs"] = [spec["clusterIP"]]  # the client knows only clusterIP
         for name in ("clusterIPs", "ipFamilies") if spec.get("ipFamilyPolicy") == "SingleStack" else ():
             if spec.get(name) and spec[name] == old_spec.get(name):  # SingleStack releases the second family
                 spec[name] = spec[name][:1]
-    if spec["type"] in EXTERNAL_TYPES:
-        old_node_ports = {
-            (port.get("port"), port.get("protocol")): port.get("nodePort") for port in old_spec.get("ports", ())
-        }
-        for port in spec.get("ports", ()):
-            node_port = old_node_ports.get((port.get("port"), port.get("protocol")))
-            if node_port and not port.get("nodePort"):
-                port["nodePort"] = node_port
+    if spec["type"] in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
+        _keep_node_ports(spec.get("ports", ()), old_spec.get("ports", ()))
     if has_health_check(spec) and old_spec.get("healthCheckNodePort") and not spec.get("healthCheckNodePort"):
         spec["healthCheckNodePort"] = old_spec["healthCheckNodePort"]
+
+
+def _keep_node_ports(ports: Sequence[Document], old_ports: Sequence[Document]) -> None:
+    """Give each port without a node port that of the old port with its name, or else with its number and protocol."""
+    for identity in (("name",), ("port", "protocol")):
+        taken = {port.get("nodePort") for port in ports}
+        node_ports = {tuple(map(port.get, identity)): port.get("nodePort") for port in old_ports}
+        for port in ports:
+            node_port = node_ports.get(tuple(map(port.get, identity)))
+            if node_port and node_port not in taken and not port.get("nodePort"):
+                port["nodePort"] = node_port
 
 
 def has_health_check(spec: Mapping[str, Any]) -> bool:
@@ -120,8 +137,8 @@ def _drop_obsolete_fields(spec: dict[str, Any], old_spec: Mapping[str, Any]) -> 
             spec.pop(name, None)
     if spec["type"] not in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
         old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
-        for port in spec.get("ports", ()):
-            if port.get("nodePort") in old_node_ports:
+        if {port.get("nodePort") for port in spec.get("ports", ())} <= {*old_node_ports, None}:
+            for port in spec.get("ports", ()):
                 port.pop("nodePort", None)
 
 
@@ -295,6 +312,23 @@ def validate_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: Erro
         errors.immutable("spec.healthCheckNodePort", new_spec["healthCheckNodePort"], old_spec["healthCheckNodePort"])
 
 
+def validate_status(new: Document, old: Document, errors: ErrorList) -> None:
+    entries = balancer_ingress(new)
+    with errors.stricter():
+        if entries and new["spec"]["type"] != "LoadBalancer":
+            errors.forbidden(INGRESS_PATH, "may only be used when `spec.type` is 'LoadBalancer'")
+            return
+        for index, entry in enumerate(entries):
+            path = f"{at(INGRESS_PATH, index)}.ipMode"
+            if entry.get("ip"):
+                errors.required_one_of(
+                    path, entry.get("ipMode"), ("Proxy", "VIP"), "must be specified when `ip` is set"
+                )
+            elif "ipMode" in entry:
+                errors.forbidden(path, "may not be specified when `ip` is not set")
+    validate_balancer_addresses(new, old, errors)
+
+
 def ports_text(ports: Any) -> str:
     """Format the PORT(S) column: 80/TCP,443:30443/TCP."""
     formatted = [
@@ -354,6 +388,9 @@ def warn(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001
         warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
     elif spec.get("externalIPs"):
         warnings.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
+    for index, address in enumerate(spec.get("externalIPs", ())):
+        warnings += noncanonical_ip(address, at("spec.externalIPs", index))
+    warnings += noncanonical_ip(spec.get("loadBalancerIP", ""), "spec.loadBalancerIP")
     if not is_external_name and spec.get("externalName"):
         warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
     if spec.get("trafficDistribution") == "PreferClose":

@@ -11,7 +11,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from control.registry import formats
-from control.registry.fielderrors import ErrorList, at
+from control.registry.fielderrors import REFUSED_BY_KUBERNETES, ErrorList, at
 from control.registry.kinds.apps import (
     DEFAULT_HISTORY_LIMIT,
     TEMPLATE_COLUMNS,
@@ -24,7 +24,8 @@ from control.registry.kinds.apps import (
 from control.registry.kinds.claims import default_claim_spec, validate_claim_spec
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
-from control.registry.kinds.pods.warnings import of_template
+from control.registry.kinds.pods.warnings import empty_volume_mode, fractional_bytes, of_template
+from control.registry.kinds.statuses import validate_workload_status
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import NONE, created, selector_text
 from steersman import quantity
@@ -33,6 +34,8 @@ from steersman.document import Document
 # --- StatefulSet ----------------------------------------------------------------------------------------------------
 
 RETENTION: Final = ("Retain", "Delete")
+CLAIM_TYPE: Final = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+PORTABLE_NAME_MAX: Final = 52  # characters; in Kubernetes, the name and a hash must fit into a label value
 MUTABLE_FIELDS: Final = (  # the fields of a StatefulSet's spec that an update may change
     "replicas",
     "ordinals",
@@ -62,8 +65,7 @@ def _default_stateful_set(document: Document) -> None:
     spec.setdefault("revisionHistoryLimit", DEFAULT_HISTORY_LIMIT)
     default_template(spec.setdefault("template", {}))
     for claim in spec.get("volumeClaimTemplates", ()):
-        claim.setdefault("apiVersion", "v1")
-        claim.setdefault("kind", "PersistentVolumeClaim")
+        claim.update(CLAIM_TYPE)
         default_claim_spec(claim.setdefault("spec", {}))
         claim["spec"].setdefault("resources", {})
         claim.setdefault("status", {}).setdefault("phase", "Pending")
@@ -71,7 +73,8 @@ def _default_stateful_set(document: Document) -> None:
 
 def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
-    errors.one_of("spec.podManagementPolicy", spec["podManagementPolicy"], ("OrderedReady", "Parallel"))
+    if spec["podManagementPolicy"] not in ("OrderedReady", "Parallel"):
+        errors.invalid("spec.podManagementPolicy", spec["podManagementPolicy"], "must be 'OrderedReady' or 'Parallel'")
     strategy, rolling = spec["updateStrategy"], spec["updateStrategy"].get("rollingUpdate")
     match strategy["type"]:
         case "OnDelete" if rolling is not None:
@@ -89,7 +92,6 @@ def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
         errors.one_of(f"spec.persistentVolumeClaimRetentionPolicy.{name}", value, RETENTION)
     errors.at_least("spec.replicas", spec["replicas"], 0)
     errors.at_least("spec.minReadySeconds", spec.get("minReadySeconds"), 0)
-    errors.at_least("spec.revisionHistoryLimit", spec["revisionHistoryLimit"], 0)
     errors.at_least("spec.ordinals.start", spec.get("ordinals", {}).get("start"), 0)
     if spec.get("serviceName"):
         errors.format("spec.serviceName", spec["serviceName"], formats.dns_label(spec["serviceName"]))
@@ -110,6 +112,9 @@ def _validate_pod_names(name: str, spec: Mapping[str, Any], errors: ErrorList) -
     if spec["replicas"] > 0 and len(f"{name}-{last}") > formats.LABEL_MAX:
         limit = f"must be no more than {formats.LABEL_MAX} characters"
         errors.invalid("metadata.name", name, f"the pods' host names (this name, '-' and the ordinal) {limit}")
+    elif name and not formats.dns_subdomain(name):
+        with errors.stricter():
+            errors.format("metadata.name", name, formats.dns_label(name))
 
 
 def _validate_unavailable(rolling: Mapping[str, Any], errors: ErrorList) -> None:
@@ -124,7 +129,7 @@ def _validate_unavailable(rolling: Mapping[str, Any], errors: ErrorList) -> None
 def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorList) -> None:
     before, after = ({k: v for k, v in document["spec"].items() if k not in MUTABLE_FIELDS} for document in (old, new))
     if "volumeClaimTemplates" in after:
-        templates = before.get("volumeClaimTemplates", ())
+        templates = before["volumeClaimTemplates"] = _claim_templates(old)
         after["volumeClaimTemplates"] = [
             _without_expansion(*pair) for pair in zip_longest(after["volumeClaimTemplates"], templates)
         ]
@@ -135,6 +140,33 @@ def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorLis
             f"{', '.join(changed)} may not change: only {', '.join(map(repr, MUTABLE_FIELDS[:-1]))} and "
             f"{MUTABLE_FIELDS[-1]!r} may",
         )
+
+
+def _claim_templates(stateful_set: Document) -> list[Document]:
+    """Return the claim templates. Earlier releases stored any apiVersion and kind in them."""
+    return [claim | CLAIM_TYPE for claim in stateful_set["spec"].get("volumeClaimTemplates", ())]
+
+
+def _stateful_set_warnings(document: Document, old: Document | None) -> list[str]:
+    warnings = of_template("spec", "template", named=False)(document, old)
+    old_claims = _claim_templates(old) if old is not None else []
+    for index, (claim, old_claim) in enumerate(zip_longest(_claim_templates(document), old_claims)):
+        path = f"{at('spec.volumeClaimTemplates', index)}.spec"
+        warnings += fractional_bytes(claim["spec"].get("resources", {}), f"{path}.resources")
+        warnings += empty_volume_mode(claim["spec"], path)
+        if _without_expansion(claim, old_claim) != claim:
+            warnings.append(
+                f"{path}.resources.requests.storage: the size of a claim template has changed. {REFUSED_BY_KUBERNETES}"
+            )
+    if document["spec"]["revisionHistoryLimit"] < 0:
+        warnings.append(
+            "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended"
+        )
+    if old is None and len(document["metadata"]["name"]) > PORTABLE_NAME_MAX:
+        warnings.append(
+            f"metadata.name: has more than {PORTABLE_NAME_MAX} characters, so Kubernetes would refuse to create the pods"
+        )
+    return warnings
 
 
 def _without_expansion(claim: Document | None, old: Document | None) -> Document | None:
@@ -169,7 +201,8 @@ STATEFUL_SETS = Resource(
     subresources=("status", "scale"),
     default=_default_stateful_set,
     validate=_validate_stateful_set,
-    warn=of_template("spec", "template"),
+    warn=_stateful_set_warnings,
+    validate_status=validate_workload_status,
     validate_update=_validate_stateful_set_update,
     initial_status=lambda _: {"replicas": 0, "availableReplicas": 0},
     columns=(
@@ -240,6 +273,13 @@ def _validate_rolling(rolling: Mapping[str, Any], errors: ErrorList) -> None:
         errors.required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0")
 
 
+def _daemon_set_warnings(document: Document, old: Document | None) -> list[str]:
+    warn = of_template("spec", "template", named=False)
+    if old is not None and document["spec"]["template"] == old["spec"]["template"]:
+        return warn(document, document)  # the warnings of an update that changes nothing
+    return warn(document, old)
+
+
 def _daemon_set_row(document: Document, now: dt.datetime) -> list[Any]:
     spec, status = document["spec"], document.get("status", {})
     counts = (
@@ -270,7 +310,8 @@ DAEMON_SETS = Resource(
     prepare_for_create=_prepare_daemon_set,
     prepare_for_update=_update_template_generation,
     validate=_validate_daemon_set,
-    warn=of_template("spec", "template", named=False),
+    warn=_daemon_set_warnings,
+    validate_status=validate_workload_status,
     validate_update=immutable("spec.selector"),
     initial_status=lambda _: {
         "currentNumberScheduled": 0,
@@ -300,6 +341,9 @@ def _validate_revision(document: Document, errors: ErrorList) -> None:
     errors.at_least("revision", document.get("revision", 0), 0)
     if document.get("data") is None:
         errors.required("data", "data is mandatory")
+    elif not isinstance(document["data"], dict):
+        with errors.stricter():
+            errors.required("data", "data must be a valid JSON object")
 
 
 def _validate_revision_update(new: Document, old: Document, errors: ErrorList) -> None:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.pods.warnings import NODE_LABELS
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import created
 from steersman.document import Document
@@ -73,14 +74,13 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
                     errors.duplicate(at(f"{requirement_path}.values", value_index), value)
 
 
-def _validate_class_update(new: Document, old: Document, errors: ErrorList) -> None:
-    if new.get("parameters", {}) != old.get("parameters", {}):
-        errors.forbidden("parameters", "updates to parameters are forbidden.")
-    if new.get("provisioner") != old.get("provisioner"):
-        errors.forbidden("provisioner", "updates to provisioner are forbidden.")
-    if new.get("reclaimPolicy") != old.get("reclaimPolicy"):
-        errors.forbidden("reclaimPolicy", "updates to reclaimPolicy are forbidden.")
-    errors.immutable("volumeBindingMode", new.get("volumeBindingMode"), old.get("volumeBindingMode"))
+def _class_warnings(document: Document, _old: Document | None) -> list[str]:
+    warnings = []
+    for index, term in enumerate(document.get("allowedTopologies", ())):
+        for position, requirement in enumerate(term.get("matchLabelExpressions", ())):
+            if advice := NODE_LABELS.get(requirement.get("key")):
+                warnings.append(f"allowedTopologies[{index}].matchLabelExpressions[{position}].key: {advice}")
+    return warnings
 
 
 STORAGE_CLASSES = Resource(
@@ -92,7 +92,8 @@ STORAGE_CLASSES = Resource(
     namespaced=False,
     default=_default_class,
     validate=_validate_class,
-    validate_update=_validate_class_update,
+    validate_update=immutable("parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"),
+    warn=_class_warnings,
     columns=(
         NAME,
         Column("Provisioner", description="The provisioner that creates the volumes"),

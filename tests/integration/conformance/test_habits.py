@@ -83,8 +83,8 @@ async def test_a_kind_has_the_habits_of_all(api: Api, namespace: str, version: s
     assert ("orphan" in answer.json["metadata"]["finalizers"]) == (plural in ORPHANING)
     assert ("child pods are preserved" in answer.headers.get("Warning", "")) == (plural in ORPHANING)
     response = await api.delete(f"{path}/{name}", {"propagationPolicy": "Foreground"})
-    assert ("foregroundDeletion" in response["metadata"]["finalizers"]) == (plural != "pods"), (
-        "a pod is on its way already"
+    assert ("foregroundDeletion" in response["metadata"]["finalizers"]) == (plural != "namespaces"), (
+        "a terminating namespace ignores further deletions"
     )
     await api.patch(f"{path}/{name}", {"metadata": {"finalizers": None}})
 

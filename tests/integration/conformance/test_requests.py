@@ -187,8 +187,10 @@ async def test_an_event_is_what_happened(api: Api, namespace: str) -> None:
     }
     await api.post(path, event)
     await api.patch(f"{path}/e", {"note": "another"}, expected=422)
-    await api.patch(f"{path}/e", {"series": {"count": 1, "lastObservedTime": "2024-01-01T00:00:02.0Z"}}, expected=422)
-    await api.patch(f"{path}/e", {"series": {"count": 2, "lastObservedTime": "2024-01-01T00:00:02.0Z"}})
+    await api.patch(
+        f"{path}/e", {"series": {"count": 1, "lastObservedTime": "2024-01-01T00:00:02.000000Z"}}, expected=422
+    )
+    await api.patch(f"{path}/e", {"series": {"count": 2, "lastObservedTime": "2024-01-01T00:00:02.000000Z"}})
 
 
 async def test_revision_0_is_none(api: Api, namespace: str) -> None:

@@ -76,7 +76,6 @@ def default_pod(document: Dict) -> None:
                     port["hostPort"] = port["containerPort"]
     if spec.get("resources", {}).get("limits"):
         _default_requests(spec)
-    document.setdefault("status", {}).setdefault("phase", "Pending")
 
 
 def _default_requests(spec: Dict) -> None:

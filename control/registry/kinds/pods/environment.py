@@ -101,6 +101,10 @@ def validate_field_ref(reference: Mapping[str, Any], path: str, supported: tuple
     if not field_path:
         errors.required(f"{path}.fieldPath")
         return
+    if (version := reference.get("apiVersion", "v1")) != "v1":
+        with errors.stricter():
+            detail = f"error converting fieldPath: unsupported pod version: {version}"
+            errors.invalid(f"{path}.fieldPath", field_path, detail)
     map_path, subscript, key = field_path.partition("['")
     if subscript and key.endswith("']"):
         key = key[:-2]

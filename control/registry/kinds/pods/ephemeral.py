@@ -12,6 +12,7 @@ from typing import Any
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods import containers
 from control.registry.kinds.pods.handlers import PROBES
+from control.registry.kinds.pods.lifecycle import MIRROR
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
 
@@ -37,6 +38,9 @@ def _prepare(document: Document, old: Document, _now: str) -> Document:
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     spec = new["spec"]
+    if MIRROR in old["metadata"].get("annotations", ()):
+        with errors.stricter():
+            errors.forbidden("", "static pods do not support ephemeral containers")
     requested, existing = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])
     requested_by_name = {container.get("name"): container for container in requested}
     for container in existing:

@@ -16,6 +16,7 @@ from steersman.errors import ApiError, conflict
 from steersman_common.podresources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
+MIRROR = "kubernetes.io/config.mirror"  # the annotation of a pod that mirrors a static pod
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # annotation prefix, followed by a container's name
 
 
@@ -93,20 +94,10 @@ def _apparmor_profile(annotation: str) -> dict[str, str] | None:
 
 
 def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
-    """Keep the fields that admission and the scheduler set, if an update omits them."""
-    for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
+    """Keep the fields that Priority admission has set, if an update omits them."""
+    for name in ("priority", "preemptionPolicy"):
         if name in old["spec"]:
             new["spec"].setdefault(name, old["spec"][name])
-
-
-def validate_status(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check that a finished pod keeps its phase, and that the QoS class does not change."""
-    before, after = old.get("status", {}).get("phase"), new.get("status", {}).get("phase")
-    if before in FINISHED and after != before:
-        errors.forbidden("status.phase", f"the phase of a {before.lower()} pod cannot change to {after}")
-    if "qosClass" in old.get("status", {}):
-        new["status"].setdefault("qosClass", old["status"]["qosClass"])
-        errors.immutable("status.qosClass", new["status"]["qosClass"], old["status"]["qosClass"])
 
 
 def grace_period(document: Mapping[str, Any], requested: int | None) -> int:

@@ -10,9 +10,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from control.registry.codec import copy
+from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.containers import PodContext
-from control.registry.kinds.pods.lifecycle import FINISHED, carry
+from control.registry.kinds.pods.lifecycle import FINISHED, MIRROR
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
@@ -23,13 +24,26 @@ LISTS = ("containers", "initContainers")
 
 
 def _prepare(document: Document, old: Document, _now: str) -> Document:
-    """Return the stored pod with the request's whole spec, so that validation rejects forbidden changes."""
-    requested = copy({"spec": document.get("spec", {})})["spec"]
-    carry({"spec": requested}, old)
+    """Return the stored pod with the request's resources and resize policies. Other changes are ignored.
+
+    If the containers themselves differ, they are taken whole, so that validation rejects them.
+    """
+    sent, requested = document.get("spec", {}), copy({"spec": old["spec"]})["spec"]
+    copy_fields(requested, sent, "resources")
+    for kind in LISTS:
+        if _names(sent.get(kind, ())) != _names(requested.get(kind, ())):
+            copy_fields(requested, sent, kind)
+            continue
+        for container, sent_container in zip(requested.get(kind, ()), sent.get(kind, ()), strict=True):
+            copy_fields(container, sent_container, "resources", "resizePolicy")
     if requested != old["spec"]:
         old["spec"] = requested
         old["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
     return old
+
+
+def _names(containers: Sequence[Document]) -> list[str | None]:
+    return [container.get("name") for container in containers]
 
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
@@ -43,8 +57,11 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     ):
         errors.forbidden("", "windows pods cannot be resized")
         return
+    if MIRROR in old["metadata"].get("annotations", ()):
+        with errors.stricter():
+            errors.forbidden("", "static pods cannot be resized")
     claims = PodContext.of(stored).claims
-    error_count = len(errors.causes)
+    error_count = errors.binding_count
     # Revert the allowed changes in a copy of the spec, which must then equal the stored spec.
     reverted = copy({"spec": requested})["spec"]
     for kind in LISTS:
@@ -63,7 +80,7 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
         if reverted["resources"] is None:
             del reverted["resources"]
     validate_pod_level(requested, "spec", errors)
-    if len(errors.causes) > error_count:
+    if errors.binding_count > error_count:
         return
     if reverted != stored:
         changed = sorted(name for name in {*reverted, *stored} if reverted.get(name) != stored.get(name))

@@ -29,9 +29,9 @@ def validate_resources(
     for name, request in requests.items():
         limit = limits.get(name)
         if limit is None:
-            if _is_exact(name):
+            if is_exact(name):
                 errors.required(f"{path}.limits", "Limit must be set for non overcommitable resources")
-        elif _is_exact(name) and quantity.parse(request) != quantity.parse(limit):
+        elif is_exact(name) and quantity.parse(request) != quantity.parse(limit):
             errors.invalid(f"{path}.requests", request, f"must be equal to {name} limit of {limit}")
         elif quantity.parse(request) > quantity.parse(limit):
             errors.invalid(f"{path}.requests", request, f"must be less than or equal to {name} limit of {limit}")
@@ -71,7 +71,7 @@ def validate_amount(name: str, amount: Any, path: str, errors: ErrorList) -> Non
         errors.invalid(path, amount, "must be an integer")
 
 
-def _is_exact(name: str) -> bool:
+def is_exact(name: str) -> bool:
     """Whether a resource can't be overcommitted, so that request and limit must be equal."""
     return name.startswith(HUGE_PAGES) or ("/" in name and "kubernetes.io/" not in name)
 

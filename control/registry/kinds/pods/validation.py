@@ -1,8 +1,4 @@
-"""Rules for a whole pod spec, and for which parts of it may change.
-
-Source: Kubernetes' core validation. An existing pod is mostly immutable and has to be replaced instead, so
-that what runs on a node never differs from what the API shows.
-"""
+"""Rules for a whole pod spec. Source: Kubernetes' core validation."""
 
 from __future__ import annotations
 
@@ -10,12 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from control.registry import formats
-from control.registry.codec import copy
-from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import RESTART_POLICIES, validate_containers
 from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
-from control.registry.kinds.pods.lifecycle import APPARMOR
+from control.registry.kinds.pods.lifecycle import APPARMOR, MIRROR
 from control.registry.kinds.pods.placement import validate_placement
 from control.registry.kinds.pods.resources import validate_resources
 from control.registry.kinds.pods.security import LISTS, validate_os, validate_pod_security
@@ -28,7 +22,6 @@ NAMESERVERS_MAX = 3  # resolv.conf(5)
 SEARCHES_MAX = 32  # Kubernetes' limit
 HOSTNAME_MAX = 64  # Linux's limit, in characters
 DEADLINE_MAX = (1 << 31) - 1  # seconds
-MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
 
@@ -196,78 +189,3 @@ def _validate_dns(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None
     for index, option in enumerate(config.get("options", ())):
         if not option.get("name"):
             errors.required(at(f"{path}.options", index), "must not be empty")
-
-
-def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Reject changes to a pod's immutable fields.
-
-    An update may change images, lower the deadline, add tolerations and remove scheduling gates. The allowed changes
-    are reverted in a copy of the spec, which must then equal the stored spec.
-    """
-    requested, stored = new["spec"], old["spec"]
-    _validate_deadline(requested, stored, errors)
-    _validate_added_tolerations(requested, stored, errors)
-    old_gates = {gate.get("name") for gate in stored.get("schedulingGates", ())}
-    for index, gate in enumerate(requested.get("schedulingGates", ())):
-        if gate.get("name") not in old_gates:
-            errors.forbidden(
-                f"{at('spec.schedulingGates', index)}.name",
-                f"only deletion is allowed, but found new scheduling gate '{gate.get('name')}'",
-            )
-    for kind in ("containers", "initContainers"):
-        if len(requested.get(kind, ())) != len(stored.get(kind, ())):
-            errors.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")
-            return
-    reverted = copy({"spec": requested})["spec"]
-    copy_fields(reverted, stored, "activeDeadlineSeconds", "tolerations", "schedulingGates")
-    if stored.get("schedulingGates"):  # a gated pod's node selection may still be narrowed (KEP-3838)
-        if stored.get("nodeSelector", {}).items() <= requested.get("nodeSelector", {}).items():
-            copy_fields(reverted, stored, "nodeSelector")
-        if not stored.get("affinity", {}).get("nodeAffinity"):
-            _revert_node_affinity(reverted, stored)
-    for kind in ("containers", "initContainers"):
-        for new_container, old_container in zip(reverted.get(kind, ()), stored.get(kind, ()), strict=True):
-            copy_fields(new_container, old_container, "image")
-    differing = sorted(name for name in {*reverted, *stored} if reverted.get(name) != stored.get(name))
-    if differing:
-        remedy = "Delete the pod and create it again"
-        if _resources(requested) != _resources(stored):
-            remedy += ", or change cpu and memory in place with `--subresource resize`"
-        errors.forbidden(
-            "spec",
-            "pod updates may not change fields other than `spec.containers[*].image`, "
-            "`spec.initContainers[*].image`, `spec.activeDeadlineSeconds` (only lowering), `spec.tolerations` (only "
-            f"additions) and `spec.schedulingGates` (only removals), but these differ: {', '.join(differing)}. {remedy}",
-        )
-
-
-def _resources(spec: Mapping[str, Any]) -> list[Any]:
-    """Return the requests and limits of a pod and of each of its containers."""
-    return [part.get("resources") for part in (spec, *spec.get("initContainers", ()), *spec.get("containers", ()))]
-
-
-def _validate_added_tolerations(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check that every existing toleration is kept; only its seconds may change."""
-
-    def without_seconds(spec: Mapping[str, Any]) -> set[frozenset[tuple[str, Any]]]:
-        return {
-            frozenset(item for item in toleration.items() if item[0] != "tolerationSeconds")
-            for toleration in spec.get("tolerations", ())
-        }
-
-    if not without_seconds(old) <= without_seconds(new):
-        errors.forbidden("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds")
-
-
-def _revert_node_affinity(target: dict[str, Any], source: Mapping[str, Any]) -> None:
-    affinity = {key: value for key, value in target.get("affinity", {}).items() if key != "nodeAffinity"}
-    if affinity or "affinity" in source:
-        target["affinity"] = affinity
-    else:
-        target.pop("affinity", None)
-
-
-def _validate_deadline(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    before, after = old.get("activeDeadlineSeconds"), new.get("activeDeadlineSeconds")
-    if before is not None and (after is None or after > before):
-        errors.invalid("spec.activeDeadlineSeconds", after, f"must be less than or equal to previous value ({before})")

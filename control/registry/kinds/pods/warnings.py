@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from control.registry import formats
-from control.registry.fielderrors import ErrorList, at, keyed
+from control.registry.documents import value_at
+from control.registry.fielderrors import REFUSED_BY_KUBERNETES, ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
@@ -24,7 +25,7 @@ NODE_LABELS: Final = {
     "failure-domain.beta.kubernetes.io/region": 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
     "failure-domain.beta.kubernetes.io/zone": 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
     "beta.kubernetes.io/instance-type": 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
-    "app.kubernetes.io/created-by": "deprecated since v1.19",
+    "app.kubernetes.io/created-by": "deprecated since v1.9",
     "scheduler.alpha.kubernetes.io/preferAvoidPods": "deprecated since v1.22; use Taints and Tolerations instead",
     "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 }
@@ -43,6 +44,11 @@ VOLUMES: Final = {
     "glusterfs": "deprecated in v1.25, non-functional in v1.26+",
     "cephfs": "deprecated in v1.28, non-functional in v1.31+",
     "rbd": "deprecated in v1.28, non-functional in v1.31+",
+}
+CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"  # replaced by storageClassName in Kubernetes 1.6
+STORAGE_ANNOTATIONS: Final = {
+    CLASS_ANNOTATION: 'deprecated since v1.8; use "storageClassName" attribute instead',
+    "volume.beta.kubernetes.io/mount-options": 'deprecated since v1.31; use "mountOptions" attribute instead',
 }
 SECCOMP_OF_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_OF_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
@@ -66,44 +72,79 @@ def of_pod(document: Document, old: Document | None) -> list[str]:
 
 def of_template(*template_path: str, named: bool = True) -> Callable[[Document, Document | None], list[str]]:
     """Return the `warn` function for a kind with a pod template. `named` means that its name prefixes its pods' names."""
+    path = ".".join(template_path)
 
     def warn(document: Document, old: Document | None) -> list[str]:
-        template: Part = document
-        for part in template_path:
-            template = template.get(part) or {}
-        warnings = (
-            _name_warnings(document["metadata"].get("name", ""), "Pod names and hostnames")
-            if named and old is None
-            else ()
-        )
-        return [
-            *warnings,
-            *_pod_warnings(template.get("metadata") or {}, template.get("spec") or {}, ".".join(template_path)),
-        ]
+        template: Part = value_at(document, template_path) or {}
+        metadata, spec = document["metadata"], template.get("spec") or {}
+        if old is not None and metadata.get("generation") == old["metadata"].get("generation"):
+            return list(_pod_level_conflicts(spec, f"{path}.spec"))
+        warnings = []
+        if named and old is None:
+            warnings += _name_warnings(metadata.get("name", ""), "Pod names and hostnames")
+        return [*warnings, *_pod_warnings(template.get("metadata") or {}, spec, path)]
 
     return warn
 
 
-def of_claim(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
+def of_claim(document: Document, _old: Document | None) -> list[str]:
     """Return the warnings for a PersistentVolumeClaim."""
-    key = "volume.beta.kubernetes.io/storage-class"
-    warnings = [*_fractional_bytes(document.get("spec", {}).get("resources", {}), "spec.resources")]
-    if key in document["metadata"].get("annotations", ()):
-        path = keyed("metadata.annotations", key)
-        warnings.insert(0, f'{path}: deprecated since v1.8; use "storageClassName" attribute instead')
-    return warnings
+    return [
+        *_storage_annotations(document, CLASS_ANNOTATION),
+        *empty_volume_mode(document["spec"], "spec"),
+        *fractional_bytes(document.get("spec", {}).get("resources", {}), "spec.resources"),
+    ]
 
 
-def of_volume(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
+def of_volume(document: Document, _old: Document | None) -> list[str]:
     """Return the warnings for a PersistentVolume."""
     spec = document["spec"]
-    warnings = [f"spec.{kind}: {VOLUMES[kind]}" for kind in spec.keys() & VOLUMES.keys()]
+    warnings = list(_storage_annotations(document, *STORAGE_ANNOTATIONS))
+    warnings += empty_volume_mode(spec, "spec")
+    attributes_class = spec.get("volumeAttributesClassName")
+    if attributes_class is not None and ("csi" not in spec or formats.dns_subdomain(attributes_class)):
+        warnings.append(f"spec.volumeAttributesClassName: needs a valid name and a CSI volume. {REFUSED_BY_KUBERNETES}")
     if spec["persistentVolumeReclaimPolicy"] == "Recycle":
         warnings.append(
             "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
             "Instead, the recommended approach is to use dynamic provisioning."
         )
-    return warnings
+    terms_path = "spec.nodeAffinity.required.nodeSelectorTerms"
+    for index, term in enumerate(value_at(document, terms_path.split(".")) or ()):
+        warnings += deprecated_node_labels(term, at(terms_path, index))
+    return warnings + [f"spec.{kind}: {VOLUMES[kind]}" for kind in spec.keys() & VOLUMES.keys()]
+
+
+def empty_volume_mode(spec: Part, path: str) -> Iterator[str]:
+    """Warn about an empty volumeMode. It stays valid, because moving a volume recreates it with the stored value."""
+    if spec.get("volumeMode") == "":
+        yield f"{path}.volumeMode: is empty, but should be Filesystem or Block. {REFUSED_BY_KUBERNETES}"
+
+
+def _storage_annotations(document: Document, *keys: str) -> Iterator[str]:
+    for key in keys:
+        if key in document["metadata"].get("annotations", ()):
+            yield f"{keyed('metadata.annotations', key)}: {STORAGE_ANNOTATIONS[key]}"
+
+
+def deprecated_node_labels(selector: Part, path: str) -> Iterator[str]:
+    """Warn about deprecated node labels in a label selector or a node selector term."""
+    for index, expression in enumerate(selector.get("matchExpressions", ())):
+        if (key := expression.get("key")) in NODE_LABELS:
+            yield f"{at(f'{path}.matchExpressions', index)}.key: {key} is {NODE_LABELS[key]}"
+    for key in selector.get("matchLabels", ()):
+        if key in NODE_LABELS:
+            yield f"{path}.matchLabels.{key}: {NODE_LABELS[key]}"
+
+
+def _pod_level_conflicts(spec: Part, path: str) -> Iterator[str]:
+    """Warn about pod-level resources below those of the containers. Earlier releases ran such pods."""
+    if "resources" not in spec:
+        return
+    conflicts = ErrorList()
+    validate_pod_level(spec, path, conflicts)
+    for cause in conflicts.causes:
+        yield f"{cause.field}: {cause.message}. {REFUSED_BY_KUBERNETES}"
 
 
 def _name_warnings(name: str, used_in: str) -> Iterator[str]:
@@ -127,24 +168,21 @@ def _pod_warnings(metadata: Part, spec: Part, path: str) -> Iterator[str]:
     for index, secret in enumerate(spec.get("imagePullSecrets", ())):
         if not secret.get("name"):
             yield f'{at(f"{spec_path}.imagePullSecrets", index)}.name: invalid empty name ""'
-    yield from _fractional_bytes({"overhead": spec.get("overhead", {})}, spec_path)
+    yield from fractional_bytes({"overhead": spec.get("overhead", {})}, spec_path)
     if annotations:
         yield from _seccomp(spec, annotations, at(path, "metadata.annotations"))
     for container, container_path in _containers(spec, spec_path):
-        yield from _fractional_bytes(container.get("resources", {}), f"{container_path}.resources")
+        yield from fractional_bytes(container.get("resources", {}), f"{container_path}.resources")
         yield from _environment(container.get("env", ()), f"{container_path}.env")
-    if "resources" in spec:  # Kubernetes rejects conflicting pod-level resources, but earlier releases ran such pods
-        conflicts = ErrorList()
-        validate_pod_level(spec, spec_path, conflicts)
-        yield from (f"{cause.field}: {cause.message}" for cause in conflicts.causes)
+    yield from _pod_level_conflicts(spec, spec_path)
     yield from _ports(spec, spec_path)
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
         yield f"{spec_path}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1"
     yield from _affinity(spec.get("affinity", {}), f"{spec_path}.affinity")
     for index, server in enumerate(spec.get("dnsConfig", {}).get("nameservers", ())):
-        yield from _noncanonical_ip(server, at(f"{spec_path}.dnsConfig.nameservers", index))
+        yield from noncanonical_ip(server, at(f"{spec_path}.dnsConfig.nameservers", index))
     for index, alias in enumerate(spec.get("hostAliases", ())):
-        yield from _noncanonical_ip(alias.get("ip", ""), f"{at(f'{spec_path}.hostAliases', index)}.ip")
+        yield from noncanonical_ip(alias.get("ip", ""), f"{at(f'{spec_path}.hostAliases', index)}.ip")
 
 
 def _containers(spec: Part, path: str) -> Iterator[tuple[Part, str]]:
@@ -169,9 +207,7 @@ def _placement(spec: Part, path: str) -> Iterator[str]:
         for index, term in enumerate(affinity.get(preferred, ()))
     ]
     for term, term_path in terms:
-        for index, expression in enumerate(term.get("matchExpressions", ())):
-            if (key := expression.get("key")) in NODE_LABELS:
-                yield f"{at(f'{term_path}.matchExpressions', index)}.key: {key} is {NODE_LABELS[key]}"
+        yield from deprecated_node_labels(term, term_path)
     for index, constraint in enumerate(spec.get("topologySpreadConstraints", ())):
         term_path, key = at(f"{path}.topologySpreadConstraints", index), constraint.get("topologyKey")
         if key in NODE_LABELS:
@@ -200,7 +236,7 @@ def _duplicates(members: Any, key: str, path: str) -> Iterator[str]:
         seen.add(value)
 
 
-def _fractional_bytes(amounts: Part, path: str) -> Iterator[str]:
+def fractional_bytes(amounts: Part, path: str) -> Iterator[str]:
     """Warn about fractional bytes: `memory: 128m` is about an eighth of a byte, and probably means 128Mi."""
     for kind in ("limits", "requests", "overhead"):
         for name in IN_BYTES:
@@ -270,9 +306,10 @@ def _volumes(volumes: Any, path: str) -> Iterator[str]:
         for kind in volume.keys() & VOLUMES.keys():
             yield f"{at(path, index)}.{kind}: {VOLUMES[kind]}"
         claim = volume.get("ephemeral", {}).get("volumeClaimTemplate", {}).get("spec", {})
-        yield from _fractional_bytes(
-            claim.get("resources", {}), f"{at(path, index)}.ephemeral.volumeClaimTemplate.spec.resources"
-        )
+        if claim:
+            claim_path = f"{at(path, index)}.ephemeral.volumeClaimTemplate.spec"
+            yield from fractional_bytes(claim.get("resources", {}), f"{claim_path}.resources")
+            yield from empty_volume_mode(claim, claim_path)
     for volume in volumes:
         name = volume.get("name", "")
         for kind, title, key in (("configMap", "ConfigMap", "name"), ("secret", "Secret", "secretName")):
@@ -320,7 +357,7 @@ def _overlaps(paths: list[tuple[str, str]], volume: str) -> Iterator[str]:
                     break
 
 
-def _noncanonical_ip(value: str, path: str) -> Iterator[str]:
+def noncanonical_ip(value: str, path: str) -> Iterator[str]:
     """Warn about an IPv6 address that is IPv4-mapped or not in RFC 5952's canonical form."""
     if ":" not in value:
         return

@@ -219,7 +219,7 @@ INVALID: list[tuple[str, str, Any, set[tuple[str, str]]]] = [
     ("LimitRange", "spec.limits.0.maxLimitRequestRatio", {"cpu": "500m"},
      {("spec.limits[0].maxLimitRequestRatio[cpu]", "Invalid")}),
     ("StatefulSet", "spec.selector", {}, {("spec.selector", "Invalid")}),
-    ("StatefulSet", "spec.podManagementPolicy", "Any", {("spec.podManagementPolicy", "NotSupported")}),
+    ("StatefulSet", "spec.podManagementPolicy", "Any", {("spec.podManagementPolicy", "Invalid")}),
     ("StatefulSet", "spec.updateStrategy", {"type": "OnDelete", "rollingUpdate": {"partition": 1}},
      {("spec.updateStrategy.rollingUpdate", "Invalid")}),
     ("StatefulSet", "spec.updateStrategy", {"type": "Any"}, {("spec.updateStrategy", "Invalid")}),
@@ -363,7 +363,7 @@ def test_a_claim_template_may_grow_and_change_in_no_other_way(client: Any, size:
 
 IMMUTABLE: list[tuple[str, str, Any, tuple[str, str]]] = [
     ("PersistentVolume", "spec.hostPath.path", "/other", ("spec.persistentvolumesource", "Forbidden")),
-    ("PersistentVolume", "spec.volumeMode", "Block", ("spec.volumeMode", "Invalid")),
+    ("PersistentVolume", "spec.volumeMode", "Block", ("volumeMode", "Invalid")),
     ("PersistentVolumeClaim", "spec.accessModes", ["ReadOnlyMany"], ("spec", "Forbidden")),
     ("ResourceQuota", "spec.scopes", ["NotTerminating"], ("spec.scopes", "Invalid")),
     ("StatefulSet", "spec.serviceName", "b", ("spec", "Forbidden")),
@@ -372,8 +372,8 @@ IMMUTABLE: list[tuple[str, str, Any, tuple[str, str]]] = [
     ("Job", "spec.completions", 2, ("spec.completions", "Invalid")),
     ("Job", "spec.template.spec.containers.0.image", "y", ("spec.template", "Invalid")),
     ("IngressClass", "spec.controller", "example.com/d", ("spec.controller", "Invalid")),
-    ("StorageClass", "provisioner", "example.com/q", ("provisioner", "Forbidden")),
-    ("StorageClass", "parameters", {"a": "b"}, ("parameters", "Forbidden")),
+    ("StorageClass", "provisioner", "example.com/q", ("provisioner", "Invalid")),
+    ("StorageClass", "parameters", {"a": "b"}, ("parameters", "Invalid")),
     ("CSIDriver", "spec.attachRequired", False, ("spec.attachRequired", "Invalid")),
     ("CSINode", "spec.drivers.0.nodeID", "m", ("spec.drivers[0]", "Invalid")),
     ("VolumeAttachment", "spec.nodeName", "m", ("spec", "Invalid")),

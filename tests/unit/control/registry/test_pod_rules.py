@@ -107,8 +107,7 @@ AMOUNTS = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "1"}
         ("spec.resources", {"requests": {"hugepages-2Mi": "2Mi"}}, ("spec.resources.requests", "Forbidden")),
         ("spec.containers.0.name", "other", ("spec.containers[0].name", "Forbidden")),
         ("spec.initContainers", [], ("spec.initContainers", "Forbidden")),
-        ("spec.containers.0.image", "other", ("spec", "Forbidden")),
-        ("spec.hostNetwork", True, ("spec", "Forbidden")),
+        ("spec.containers.0.resizePolicy", [{"resourceName": "cpu", "restartPolicy": "NotRequired"}], ("spec", "Forbidden")),
     ],
 )  # fmt: skip
 def test_a_resize_changes_amounts_and_nothing_else(
@@ -149,7 +148,7 @@ def test_a_gated_pod_may_be_kept_to_fewer_nodes(client: Any, pod: Any) -> None:
     prepare_update(resource, narrowed, stored, client.context)
     widened = copy.deepcopy(stored)
     widened["spec"].pop("nodeSelector")
-    with pytest.raises(ApiError, match="these differ: nodeSelector"):
+    with pytest.raises(ApiError, match=r"only additions to spec\.nodeSelector"):
         prepare_update(resource, widened, stored, client.context)
     free = copy.deepcopy(stored)
     del free["spec"]["schedulingGates"]
@@ -172,7 +171,7 @@ def test_pod_level_resources_below_those_of_the_containers_get_a_warning(client:
     pod["spec"]["resources"] = {"requests": {"memory": "1Gi"}}
     resource, decoded, _ = client.decode(pod)
     (warning,) = prepare_create(resource, decoded, client.context)
-    assert warning.endswith("must be greater than or equal to aggregate container requests of 2Gi")
+    assert "must be greater than or equal to aggregate container requests of 2Gi" in warning
 
 
 def test_a_container_with_a_resource_claim_can_be_resized_but_keeps_the_claim(client: Any, pod: Any) -> None:

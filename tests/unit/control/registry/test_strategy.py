@@ -79,7 +79,7 @@ def test_a_status_update_keeps_everything_else(client: Any, deployment: Any) -> 
     resource, old = client.resource(deployment), client.create(deployment)
     new = copy.deepcopy(old)
     new["spec"]["replicas"] = 9
-    new["metadata"]["finalizers"] = ["a.b/c"]
+    new["metadata"]["labels"] = {"a": "b"}
     new["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": "1"}
     new["status"] = {"replicas": 3}
     prepare_update(resource, new, old, client.context, "status")

@@ -225,7 +225,7 @@ def test_a_selector_is_required(client: Any, deployment: Any) -> None:
          "metadata.annotations", "TooLong"),
         ({"kind": "ConfigMap", "metadata": {"name": "a", "ownerReferences": [{"apiVersion": "v1", "kind": "Pod",
          "name": "p", "uid": ""}]}},
-         "metadata.ownerReferences.uid", "Invalid"),
+         "metadata.ownerReferences.uid", "Required"),
         ({"kind": "ConfigMap", "metadata": {"name": "a" * 254}}, "metadata.name", "Invalid"),
     ],
 )  # fmt: skip

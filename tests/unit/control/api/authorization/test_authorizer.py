@@ -112,7 +112,11 @@ async def test_a_document_posted_to_a_pod_may_not_name_another(api, subresource)
 
 @pytest.mark.parametrize(
     "options",
-    [{"gracePeriodSeconds": 1 << 70}, {"gracePeriodSeconds": -1}, {"preconditions": {"resourceVersion": "9" * 30}}],
+    [
+        {"gracePeriodSeconds": 1 << 70},
+        {"gracePeriodSeconds": -1 << 70},
+        {"preconditions": {"resourceVersion": "9" * 30}},
+    ],
 )
 async def test_an_evictions_numbers_that_fit_nowhere_are_the_clients_mistake(api, options):
     await api.pod("a")
