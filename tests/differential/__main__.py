@@ -19,6 +19,8 @@ from tests.differential.engine.client import Cluster
 from tests.differential.engine.runner import Clusters
 from tests.differential.inputs.corpus import Corpus
 from tests.differential.results import Result
+from tests.differential.webhooks import metrics
+from tests.differential.webhooks.server import serving
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 SETTINGS = "STEERSMAN_DIFFERENTIAL_"
@@ -55,8 +57,11 @@ def main(context: click.Context, **options) -> None:
 @click.option("--sequences", default=300, type=click.IntRange(1), envvar=f"{SETTINGS}SEQUENCES")
 @click.pass_obj
 def run(options: Options, areas: tuple[str, ...], seed: int, sequences: int) -> None:
-    """Generate and run sequences of these areas, or of all."""
-    names = list(areas or AREAS)
+    """Generate and run sequences of these areas, or of all.
+
+    With --kubernetes, the areas whose clusters must reach this process on loopback run only if you name them.
+    """
+    names = list(areas) or [name for name, area in AREAS.items() if not (area.calls_back and options.kubernetes)]
     tasks = [Result(choose_area(names, number), number) for number in range(seed, seed + sequences)]
     with _campaign(options, tasks) as campaign:
         _finish(options, in_parallel(campaign.generate, tasks, options.threads))
@@ -105,12 +110,14 @@ def _campaign(options: Options, tasks: list[Result]) -> Iterator[Campaign]:
             kubeconfigs = [stack.enter_context(start(directory)) for start in (servers.kubernetes, servers.member)]
         kubernetes = stack.enter_context(closing(Cluster(kubeconfigs[0], has_caches=True)))
         steersman = stack.enter_context(closing(Cluster(kubeconfigs[1])))
-        uses_corpus = any(AREAS[task.area].uses_corpus for task in tasks)
-        corpus = Corpus(options.corpus if uses_corpus else None)
+        corpus = Corpus(options.corpus)
         prepare(kubernetes, steersman, corpus)
-        if uses_corpus:
-            corpus.discover(kubernetes, steersman)
-        yield Campaign(Clusters(kubernetes, steersman), corpus)
+        corpus.discover(kubernetes, steersman)
+        webhooks = stack.enter_context(serving())
+        if any(task.area == "autoscaler" for task in tasks):
+            for cluster in (kubernetes, steersman):
+                metrics.register(cluster, webhooks.server_port)
+        yield Campaign(Clusters(webhooks, kubernetes, steersman), corpus)
 
 
 def _finish(options: Options, outcomes: Iterable[Result]) -> None:

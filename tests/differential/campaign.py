@@ -54,7 +54,7 @@ class Campaign:
 
     def generate(self, task: Result) -> Result:
         sequence = areas.generate(task.area, task.seed, self._corpus)
-        run = self._clusters.run(sequence, own_namespace=areas.AREAS[task.area].has_nodes)
+        run = self._clusters.run(sequence, own_namespace=areas.AREAS[task.area].own_namespace)
         return self.confirm(_result(task, run))
 
     def replay(self, task: Result) -> Result:
@@ -75,7 +75,7 @@ class Campaign:
         return replace(result, differences=differences, unrepeated=result.unrepeated + unrepeated)
 
     def _run_steps(self, task: Result, steps: list[Step]) -> Run:
-        return self._clusters.run(replay(steps), own_namespace=areas.AREAS[task.area].has_nodes)
+        return self._clusters.run(replay(steps), own_namespace=areas.AREAS[task.area].own_namespace)
 
 
 def _result(task: Result, run: Run) -> Result:

@@ -27,6 +27,7 @@ ETCD = "http://127.0.0.1:2379"
 KUBERNETES_PORT = 16443
 SERVICE_CIDR = "10.96.0.0/16"
 START_TIMEOUT_S = 300
+AUTOSCALER_PERIOD = "1s"  # shorter than the time for which a cluster must be quiet
 MEMBER = "control-1"
 FEATURE_GATES = (
     # Off in 1.34, but part of the API that Steersman serves.
@@ -52,7 +53,7 @@ def enter_closed_network() -> None:
     unshare = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
     init = ("bash", "-c", 'ip link set lo up && "$@"; exit $?', "bash")
     command = (*ENDS_WITH_PARENT, *unshare, *init, sys.executable, *sys.orig_argv[1:])
-    os.execvp(command[0], command)
+    sys.exit(subprocess.call(command))  # not exec: unshare ignores SIGTERM
 
 
 def create_certificates(directory: Path) -> None:
@@ -72,6 +73,7 @@ def member(directory: Path) -> Iterator[Path]:
         f"--advertise-grpc={process.grpc}",
         "--node-lease=24h",
         "--default-unreachable-toleration=300",
+        f"--autoscaler-sync-period={AUTOSCALER_PERIOD}",
     )
     try:
         kubeconfig = write_kubeconfig(directory / "steersman.kubeconfig", f"https://{process.rest}", directory)
@@ -119,9 +121,10 @@ def kubernetes(directory: Path, *, controllers: bool = True, service_cidrs: str 
         )
         _await_ready(kubeconfig, directory / "kube-apiserver.log")
         if controllers:
+            files.create_user(directory, directory / "ca", "controllers", ["system:masters"], SystemClock())
             client_flags = (
                 gates,
-                f"--kubeconfig={kubeconfig}",
+                f"--kubeconfig={write_kubeconfig(directory / 'controllers.kubeconfig', server, directory, 'controllers')}",
                 "--leader-elect=false",
                 "--kube-api-qps=500",
                 "--kube-api-burst=1000",
@@ -136,6 +139,7 @@ def kubernetes(directory: Path, *, controllers: bool = True, service_cidrs: str 
                 "--node-monitor-grace-period=24h",
                 "--node-startup-grace-period=24h",
                 "--pvclaimbinder-sync-period=2s",
+                f"--horizontal-pod-autoscaler-sync-period={AUTOSCALER_PERIOD}",
             )
             default_account = "/api/v1/namespaces/default/serviceaccounts/default"
             _await_ready(kubeconfig, directory / "kube-controller-manager.log", default_account)

@@ -6,11 +6,36 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
-from tests.differential.areas import apply, definitions, delete, lists, patch, policies, table, update
-from tests.differential.areas.controllers import binding, budgets, endpoints, garbage, jobs, quotas, scenario, workloads
+from tests.differential.areas import (
+    apply,
+    clients,
+    conversions,
+    definitions,
+    delete,
+    lists,
+    patch,
+    policies,
+    table,
+    update,
+    webhooks,
+)
+from tests.differential.areas.controllers import (
+    autoscalers,
+    binding,
+    budgets,
+    cronjobs,
+    endpoints,
+    garbage,
+    jobs,
+    quotas,
+    scenario,
+    workloads,
+)
 from tests.differential.engine.steps import Sequence
 from tests.differential.inputs.corpus import Corpus
 from tests.differential.inputs.subject import Subject, choose_subject
+
+Generate = Callable[[Random, Corpus, bool], Sequence]  # the last argument says whether to use odd values
 
 
 @dataclass(frozen=True)
@@ -19,47 +44,58 @@ class Area:
 
     Attributes:
         weight: its share of a run, relative to the other areas.
-        generate: takes whether to use odd values as its last argument.
-        has_nodes: its sequences create nodes and wait for controllers, each in a namespace of its own.
+        own_namespace: each sequence needs a new namespace, because it leaves objects or effects behind.
+        has_nodes: its sequences create nodes.
+        calls_back: the clusters must reach the tester's loopback interface.
     """
 
     weight: int
-    generate: Callable[[Random, Corpus, bool], Sequence]
-    uses_corpus: bool = False
+    generate: Generate
+    own_namespace: bool = False
     has_nodes: bool = False
+    calls_back: bool = False
 
 
-def _on_manifest(weight: int, sequence: Callable[[Subject], Sequence]) -> Area:
-    return Area(weight, lambda rng, corpus, odd: sequence(choose_subject(rng, corpus, odd)), uses_corpus=True)
+def _on_manifest(sequence: Callable[[Subject], Sequence], *, namespaced: bool = False) -> Generate:
+    return lambda rng, corpus, odd: sequence(choose_subject(rng, corpus, odd, namespaced=namespaced))
 
 
-def _generated(weight: int, sequence: Callable[[Random, bool], Sequence]) -> Area:
-    return Area(weight, lambda rng, _, odd: sequence(rng, odd))
+def _generated(sequence: Callable[[Random, bool], Sequence]) -> Generate:
+    return lambda rng, _, odd: sequence(rng, odd)
 
 
-def _controller(weight: int, make_scenario: Callable[[Random], scenario.Scenario]) -> Area:
-    return Area(weight, lambda rng, *_: scenario.sequence(rng, make_scenario(rng)), has_nodes=True)
+def _controller(make_scenario: Callable[[Random], scenario.Scenario], *, calls_back: bool = False) -> Area:
+    def generate(rng: Random, *_: object) -> Sequence:
+        return scenario.sequence(rng, make_scenario(rng))
+
+    return Area(3, generate, own_namespace=True, has_nodes=True, calls_back=calls_back)
 
 
 AREAS = {
-    "apply": _on_manifest(34, apply.sequence),
-    "patch": _on_manifest(34, patch.sequence),
-    "update": _on_manifest(34, update.sequence),
-    "delete": _on_manifest(17, delete.sequence),
-    "table": _on_manifest(12, table.sequence),
-    "list": _generated(8, lists.sequence),
-    "crd": _generated(12, definitions.sequence),
-    "cel": _generated(12, policies.expression_sequence),
-    "policy": _generated(8, policies.admission_sequence),
-    "deployment": _controller(3, workloads.deployment),
-    "statefulset": _controller(3, workloads.statefulset),
-    "daemonset": _controller(3, workloads.daemonset),
-    "job": _controller(3, jobs.job),
-    "budget": _controller(3, budgets.budget),
-    "quota": _controller(3, quotas.quota),
-    "garbage": _controller(3, garbage.garbage),
-    "endpoints": _controller(3, endpoints.endpoints),
-    "binding": _controller(3, binding.binding),
+    "apply": Area(34, _on_manifest(apply.sequence)),
+    "patch": Area(34, _on_manifest(patch.sequence)),
+    "update": Area(34, _on_manifest(update.sequence)),
+    "delete": Area(17, _on_manifest(delete.sequence)),
+    "table": Area(12, _on_manifest(table.sequence)),
+    "list": Area(8, _generated(lists.sequence)),
+    "crd": Area(12, _generated(definitions.sequence)),
+    "cel": Area(12, _generated(policies.expression_sequence)),
+    "policy": Area(8, _generated(policies.admission_sequence), own_namespace=True),
+    "webhook": Area(14, _on_manifest(webhooks.sequence, namespaced=True), own_namespace=True, calls_back=True),
+    "conversion": Area(4, _generated(conversions.sequence), calls_back=True),
+    "kubectl": Area(4, _on_manifest(clients.manifest_sequence)),
+    "chart": Area(2, _generated(clients.chart_sequence), own_namespace=True),
+    "deployment": _controller(workloads.deployment),
+    "statefulset": _controller(workloads.statefulset),
+    "daemonset": _controller(workloads.daemonset),
+    "job": _controller(jobs.job),
+    "cronjob": _controller(cronjobs.cronjob),
+    "autoscaler": _controller(autoscalers.autoscaler, calls_back=True),
+    "budget": _controller(budgets.budget),
+    "quota": _controller(quotas.quota),
+    "garbage": _controller(garbage.garbage),
+    "endpoints": _controller(endpoints.endpoints),
+    "binding": _controller(binding.binding),
 }
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.differential.engine.documents import ABSENT, FieldPath, Json, edited, lookup, setting, walk
+from tests.differential.engine.documents import ABSENT, FieldPath, Json, edited, json_pointer, lookup, setting, walk
 from tests.differential.engine.steps import Sequence, Step
 from tests.differential.inputs.editor import Editor
 from tests.differential.inputs.subject import Subject, live_object
@@ -88,7 +88,7 @@ def _directives(editor: Editor, path: FieldPath, old: Json) -> list[Json]:
 
 def _json_patch(editor: Editor, live: Json) -> list[Json]:
     rng, edit = editor.rng, editor.edit(live)
-    pointer = _pointer(edit["at"])
+    pointer = json_pointer(edit["at"])
     if "to" not in edit:
         return [{"op": "remove", "path": pointer}]
     old = lookup(live, edit["at"])
@@ -96,13 +96,9 @@ def _json_patch(editor: Editor, live: Json) -> list[Json]:
     test = {"op": "test", "path": pointer, "value": None if old == ABSENT else old}
     patches = [[write], [test, write]]
     if editor.odd:
-        source = _pointer(editor.edit(live)["at"])
-        odd_index = _pointer([*edit["at"][:-1], rng.choice(("-", "-1", "00"))])
+        source = json_pointer(editor.edit(live)["at"])
+        odd_index = json_pointer([*edit["at"][:-1], rng.choice(("-", "-1", "00"))])
         patches.append([{"op": rng.choice(("move", "copy")), "from": source, "path": pointer}])
         patches.append([write | {"op": "replace"}])
         patches.append([write | {"path": odd_index}])
     return rng.choice(patches)
-
-
-def _pointer(path: FieldPath) -> str:
-    return "".join("/" + str(key).replace("~", "~0").replace("/", "~1") for key in path)

@@ -37,6 +37,7 @@ class Cluster:
 
     Attributes:
         has_caches: a write takes effect only when the server's informers have seen it, as in Kubernetes.
+        home: the home directory of kubectl and Helm, which has their caches.
     """
 
     def __init__(self, kubeconfig: Path, *, has_caches: bool = False) -> None:
@@ -44,6 +45,7 @@ class Cluster:
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         self.kubeconfig = kubeconfig
         self.has_caches = has_caches
+        self.home = tempfile.TemporaryDirectory()
         self._address = urlsplit(cluster["server"]).netloc
         self._tls = _tls_context(kubeconfig.parent, cluster | user)
         self._headers = {"User-Agent": "tester"}
@@ -112,6 +114,7 @@ class Cluster:
         self.request("POST", f"/api/v1/namespaces/{name}/serviceaccounts", {"metadata": {"name": "default"}})
 
     def close(self) -> None:
+        self.home.cleanup()
         for connection in self._connections.values():
             connection.close()
 

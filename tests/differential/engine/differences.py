@@ -13,7 +13,7 @@ from tests.differential.engine.steps import Step
 MAX_PER_STEP = 16
 # After a difference in these fields, both clusters still store the same spec.
 _SUPERFICIAL = re.compile(
-    r"\.(reason|causes|warned|columns|rows|items|remaining|events|noop|values|compiles)"
+    r"\.(reason|causes|warned|columns|rows|items|remaining|events|noop|values|compiles|reviews|output)"
     r"|\.object\.(status|metadata\.generation)|.*last-applied"
 )
 

@@ -73,3 +73,7 @@ def differing_values(left: Json, right: Json, path: str = "") -> Iterator[tuple[
             yield from differing_values(left_item, right_item, f"{path}[]")
     elif left != right or isinstance(left, bool) != isinstance(right, bool):
         yield path, left, right
+
+
+def json_pointer(path: FieldPath) -> str:
+    return "".join("/" + str(key).replace("~", "~0").replace("/", "~1") for key in path)

@@ -57,9 +57,21 @@ class Observer:
         if response.body.get("kind") == "Status":
             return head | {"body": "Status"}
         has_status = response.code == 201 or step.path.endswith("/status")
-        return head | self.stored_object(response.body, has_status=has_status)
+        return head | self._stored_object(response.body, has_status=has_status)
 
-    def stored_object(self, document: Json, *, has_status: bool) -> Json:
+    def reviews(self, received: list[tuple[str, Json]]) -> Json:
+        """Observe the AdmissionReviews of a request. Kubernetes repeats a review when it retries a write."""
+        by_webhook: dict[str, list[Json]] = {}
+        for name, review in sorted(received, key=lambda entry: entry[0]):
+            request = review["request"] | {"uid": "<uid>", "version": review["apiVersion"]}
+            for key in ("object", "oldObject"):
+                if request.get(key):
+                    request[key] = self._stored_object(request[key], has_status=request["operation"] == "CREATE")
+            if request not in by_webhook.setdefault(name, []):
+                by_webhook[name].append(request)
+        return {"reviews": by_webhook} if by_webhook else {}
+
+    def _stored_object(self, document: Json, *, has_status: bool) -> Json:
         """Observe an object. Controllers write the status of built-in kinds at their own pace."""
         document = self._normalize(document)
         metadata = document.setdefault("metadata", {})

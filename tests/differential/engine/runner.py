@@ -7,7 +7,7 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -16,6 +16,7 @@ from tests.differential.engine.differences import Difference, compare, has_diver
 from tests.differential.engine.documents import Json
 from tests.differential.engine.session import Session
 from tests.differential.engine.steps import Sequence, Step
+from tests.differential.webhooks.server import WebhookServer
 
 QUIET_S = 1.6  # Kubernetes' Job controller delays its work by a second
 SETTLE_POLL_S = 0.55
@@ -109,7 +110,8 @@ def unique_name(prefix: str) -> str:
 class Clusters:
     """The clusters that sequences run on. Each thread reuses one namespace, because a new one costs many requests."""
 
-    def __init__(self, *clusters: Cluster) -> None:
+    def __init__(self, webhooks: WebhookServer, *clusters: Cluster) -> None:
+        self._webhooks = webhooks
         self.clusters = clusters
         self._thread = threading.local()
 
@@ -127,10 +129,15 @@ class Clusters:
         else:
             namespace = self._thread.namespace = getattr(self._thread, "namespace", "") or self._new_namespace()
         name = unique_name("t")
-        sessions = [Session(cluster, name, namespace) for cluster in self.clusters]
+        mailboxes = ExitStack()
+        sessions = [
+            Session(cluster, name, namespace, mailboxes.enter_context(self._webhooks.mailbox()))
+            for cluster in self.clusters
+        ]
         try:
             yield sessions
         finally:
+            mailboxes.close()
             for session in sessions:
                 session.delete_objects()
                 if own_namespace:

@@ -6,13 +6,14 @@ import json
 import re
 import time
 
-from tests.differential.engine import kubelet, snapshots
+from tests.differential.engine import kubelet, programs, snapshots
 from tests.differential.engine.client import MERGE_PATCH, STRATEGIC_PATCH, Cluster, Response
 from tests.differential.engine.documents import Json, edited
 from tests.differential.engine.observations import POLICY_IS_ACTIVE, Observer
 from tests.differential.engine.polling import poll
 from tests.differential.engine.reconciled import is_reconciled
 from tests.differential.engine.steps import Step
+from tests.differential.webhooks.server import Mailbox
 
 PATCH_TYPES = {
     "apply": "application/apply-patch+yaml",
@@ -22,7 +23,7 @@ PATCH_TYPES = {
 }
 METHODS = {"create": "POST", "put": "PUT", "delete": "DELETE", "get": "GET", "list": "GET", "watch": "GET"}
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
-VARIABLE = re.compile(r"\$(ID|NS|RV\d+|UID:[a-z0-9-]+|CONTINUE)")
+VARIABLE = re.compile(r"\$(ID|NS|RV\d+|UID:[a-z0-9-]+|CONTINUE|WEBHOOKS|CA)")
 CONFLICT_RETRIES = 8
 NO_OP_ATTEMPTS = 3
 TIMESTAMP_RESOLUTION_S = 1.05  # times in managedFields count whole seconds
@@ -31,11 +32,12 @@ TIMESTAMP_RESOLUTION_S = 1.05  # times in managedFields count whole seconds
 class Session:
     """Holds the variables of a sequence, and the objects to delete after it."""
 
-    def __init__(self, cluster: Cluster, name: str, namespace: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, namespace: str, mailbox: Mailbox) -> None:
         self.cluster = cluster
         self.name = name
         self.namespace = namespace
-        self._variables = {"$ID": name, "$NS": namespace}
+        self._variables = {"$ID": name, "$NS": namespace, "$WEBHOOKS": mailbox.url, "$CA": mailbox.ca_bundle}
+        self._mailbox = mailbox
         self._observer = Observer()
         self._created: list[str] = []
         self._writes = 0
@@ -49,7 +51,9 @@ class Session:
                 if self.cluster.has_caches:
                     time.sleep(step.body)
             case "served":
-                poll(lambda: self.cluster.get(self._expand(step.path)).ok)
+                poll(lambda: (read := self.cluster.get(self._expand(step.path))).ok and is_reconciled(read.body))
+            case "run":
+                response, observation = programs.run(self.cluster, self.namespace, **self._expand(step.body))
             case "again":
                 observation = {"noop": self._repeat_last_write()}
             case "pods":
@@ -61,12 +65,14 @@ class Session:
                     poll(lambda: POLICY_IS_ACTIVE in str(self._send(step).warnings))
                 response = self._send(step)
                 self._remember(step, response)
-                observation = self._observer.observe(step, response)
+                observation = self._observer.observe(step, response) | self._observer.reviews(self._mailbox.reviews)
                 self._await_controllers(step, response)
         return response, self._abstract(observation)
 
     def delete_objects(self) -> None:
-        for path in reversed(dict.fromkeys(self._created)):
+        """Delete webhooks and policies first, because they could refuse the other deletions."""
+        newest_first = list(dict.fromkeys(self._created))[::-1]
+        for path in sorted(newest_first, key=lambda path: "/admissionregistration" not in path):
             self.cluster.force_delete(path)
 
     def _expand(self, value: Json) -> Json:
@@ -76,6 +82,7 @@ class Session:
         return json.loads(json.dumps(observation).replace(self.namespace, "$NS").replace(self.name, "$ID"))
 
     def _send(self, step: Step) -> Response:
+        self._mailbox.reviews.clear()
         path, body, query = self._expand([step.path, step.body, step.query])
         if step.verb in PATCH_TYPES:
             return self.cluster.request("PATCH", path, body, query, content_type=PATCH_TYPES[step.verb])
@@ -84,6 +91,7 @@ class Session:
         if step.verb != "edit":
             return self.cluster.request(METHODS[step.verb], path, body, query)
         for _ in range(CONFLICT_RETRIES):  # a controller may write in between
+            self._mailbox.reviews.clear()
             response = self.cluster.get(path)
             if response.ok:
                 response = self.cluster.request("PUT", path, edited(response.body, *body), query)
@@ -111,6 +119,8 @@ class Session:
         metadata = response.body.get("metadata") or {}
         if step.verb == "list":
             self._variables["$CONTINUE"] = metadata.get("continue", "")
+        if step.verb == "get":  # kubectl or Helm may have created the object
+            self._created.append(self._expand(step.path))
         if step.is_read or step.is_dry_run or step.verb == "delete" or "name" not in metadata:
             return
         self._writes += 1

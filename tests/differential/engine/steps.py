@@ -20,6 +20,7 @@ class Step:
         $RV1, $RV2    the resourceVersion after the first and the second write
         $UID:NAME     the UID of an object, where `id` stands for $ID
         $CONTINUE     the continue token of the last list
+        $WEBHOOKS     the start of a webhook's URL, and $CA its caBundle
 
     The verbs are `create`, `put`, `delete`, `get`, `list`, `watch`, `table`, the patch types `apply`, `merge`,
     `strategic` and `json`, and these:
@@ -27,7 +28,8 @@ class Step:
         edit          read the object, apply the edits in the body, and put it
         again         repeat the last write, to see whether it is a no-op
         wait          give Kubernetes' caches the seconds in the body
-        served        wait until the path can be read
+        served        wait until the path can be read, and its controller has seen it
+        run           run kubectl or Helm: see `programs.run`
         pods          change pods as a kubelet or a user would: see `kubelet.change_pods`
         settle        wait for the controllers, and compare the collections in the body
 

@@ -62,9 +62,11 @@ class Subject:
         return live_object(response) if response.ok else None
 
 
-def choose_subject(rng: Random, corpus: Corpus, odd: bool) -> Subject:
+def choose_subject(rng: Random, corpus: Corpus, odd: bool, *, namespaced: bool = False) -> Subject:
     is_custom = rng.random() < CUSTOM_SHARE
     kinds = [kind for kind in corpus.kinds if kind.is_custom == is_custom]
+    if namespaced:
+        kinds = [kind for kind in kinds if "$NS" in kind.collection]
     (kind,) = rng.choices(kinds, [len(kind.examples) ** 0.5 for kind in kinds])
     manifest = _portable(rng.choice(kind.examples))
     spec = manifest.get("spec")
