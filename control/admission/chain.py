@@ -48,6 +48,7 @@ class Request(msgspec.Struct):
         suffix: Random letters that a step can use to generate a name.
         warnings: Warnings to return to the client.
         annotations: Annotations for the audit log.
+        options: The fields of the client's CreateOptions, UpdateOptions or DeleteOptions. Set only for webhooks and policies.
     """
 
     operation: str
@@ -60,6 +61,7 @@ class Request(msgspec.Struct):
     suffix: str = ""
     warnings: list[str] = msgspec.field(default_factory=list)
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
+    options: Document | None = None
 
     @property
     def user(self) -> str:

@@ -36,7 +36,7 @@ def admit(request: Request, view: View) -> ApiError | None:
     spec["serviceAccountName"] = spec["serviceAccount"] = name  # `serviceAccount` is the deprecated name
     if not view.config.service_accounts:
         return None
-    account = view.account
+    account = _find_account(request, view, name)
     if account is None:
         return _missing_account_error(request, name)
     if _mounts_token(spec, account):
@@ -54,13 +54,14 @@ def validate(request: Request, view: View) -> ApiError | None:
     if not view.config.service_accounts or MIRROR in (metadata.get("annotations") or {}):
         return None
     name = account_of(spec)
-    if (view.account or {}).get("metadata", {}).get("name") == name:
-        return None
-    return (
-        None
-        if view.find("ServiceAccount", request.namespace, name) is not None
-        else _missing_account_error(request, name)
-    )
+    return None if _find_account(request, view, name) is not None else _missing_account_error(request, name)
+
+
+def _find_account(request: Request, view: View, name: str) -> Mapping[str, Any] | None:
+    """Return the account that was read for this request, or the other one that a webhook has named."""
+    if view.account is not None and view.account["metadata"]["name"] == name:
+        return view.account
+    return view.find("ServiceAccount", request.namespace, name)
 
 
 def _missing_account_error(request: Request, name: str) -> ApiError:

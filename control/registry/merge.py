@@ -48,7 +48,7 @@ def apply_patch(
         raise ApiError("UnsupportedMediaType", NOT_STRATEGIC)
     lenient = WARN if mode == STRICT else mode
     value, messages = codec.parse_value(patch, lenient)
-    document = _as_sent(resource, current) if patch_type == JSON else codec.copy(dict(current))
+    document = as_sent(resource, current) if patch_type == JSON else codec.copy(dict(current))
     match patch_type:
         case "json":
             result = patches.json_patch(document, value)
@@ -80,7 +80,7 @@ def apply_patch(
     return result, messages
 
 
-def _as_sent(resource: Resource, current: Mapping[str, Any]) -> Document:
+def as_sent(resource: Resource, current: Mapping[str, Any]) -> Document:
     """Copy an object with the null fields that clients see, because a JSON patch may replace, test or remove them."""
     serializer = resource.serializer
     if serializer is None:

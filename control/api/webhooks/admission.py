@@ -2,10 +2,11 @@
 
 Each write checks whether the configurations have changed, in the state that it is planned on, so a configuration
 applies as soon as it is stored. That check is all that a write costs where there are none. Mutating webhooks are asked
-one after the other in the order of their configurations' names, and each sees the previous one's result. A webhook with
-reinvocationPolicy IfNeeded is asked once more when a later one changed the object. Then the registry validates, then
-policies are evaluated and validating webhooks asked, all at once. When a webhook cannot be called, its failurePolicy
-decides whether the request is refused.
+one after the other in the order of their configurations' names, and each sees the previous one's result. If any of them
+changed the object, the built-in plug-ins run again, so that an injected container gets its token and default limits.
+A webhook with reinvocationPolicy IfNeeded is then asked once more, if the object changed after its first call. Then the
+registry validates, then policies are evaluated and validating webhooks asked, all at once. When a webhook cannot be
+called, its failurePolicy decides whether the request is refused.
 
 Responses are cached with the write (`ResponseCache`). When a write is planned again after a conflict, webhooks are
 called again only if their input has changed. Configurations themselves are never passed to a webhook or a policy:
@@ -15,7 +16,6 @@ otherwise a broken one could not be repaired.
 from __future__ import annotations
 
 import asyncio
-import base64
 import hashlib
 import logging
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ import msgspec
 from prometheus_client import Counter, Gauge, Histogram
 
 from control import cel, registry
-from control.admission import CONNECT, Request, View
+from control.admission import CONNECT, Request, View, admit
 from control.api import audit
 from control.api.context import ApiContext
 from control.api.webhooks import versions
@@ -34,13 +34,15 @@ from control.api.webhooks.cel_variables import values_of
 from control.api.webhooks.client import WebhookClient, WebhookError
 from control.api.webhooks.matching import Mutator, matching_resource, review_request
 from control.api.webhooks.policies import Policies
+from control.api.webhooks.responses import read_verdict
 from control.registry import Resource
 from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, REVIEW_VERSIONS, VALIDATING_WEBHOOKS
+from control.registry.merge import as_sent
 from control.registry.patches import json_patch
 from control.registry.policies.compiled import condition
 from control.store.interface import Watch
 from steersman.document import Document
-from steersman.errors import REASONS, ApiError, bad_request
+from steersman.errors import ApiError, bad_request
 
 log = logging.getLogger("control.webhooks")
 
@@ -146,9 +148,12 @@ class WebhooksAndPolicies:
             return
         before = len(request.warnings)
         called: list[tuple[Mutator, bytes]] = []
+        submitted = _canonical(request.document)
         for mutator in mutators:
             if await mutator.change(request, view):
                 called.append((mutator, _canonical(request.document)))
+        if any(output != submitted for _, output in called):
+            admit(request, view)
         for mutator, output in called:
             if mutator.again and _canonical(request.document) != output:
                 await mutator.change(request, view)
@@ -188,16 +193,18 @@ class WebhooksAndPolicies:
         versioned = await self._matching_request(hook, request, view)
         if versioned is None:
             return False
-        response = await self._ask(hook, request, versioned, "admit")
-        if response is None or request.document is None or not response.get("patch"):
+        patch = await self._ask(hook, request, versioned, "admit")
+        if not patch or request.operation == CONNECT:  # a connection's options are in the request, not in an object
             return True
-        if request.operation == CONNECT:
-            return True  # the options are in the request, not in an object
+        document = _as_sent(versioned, versioned.document)
+        if document is None:
+            request.warnings.append(
+                f'admission webhook "{hook["name"]}" returned a patch for a deletion. The patch is ignored, '
+                "but Kubernetes refuses the deletion: remove DELETE from the webhook's operations"
+            )
+            return True
         try:
-            if response.get("patchType") != "JSONPatch":
-                raise ValueError(f"unsupported patch type {response.get('patchType')!r}")
-            operations = msgspec.json.decode(base64.b64decode(response["patch"], validate=True))
-            patched = json_patch(registry.copy(versioned.subject), operations)
+            patched = json_patch(document, patch)
             if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):
                 raise ValueError("the result of the patch is not a JSON object")
             await versions.change(request, versioned, patched)
@@ -238,13 +245,12 @@ class WebhooksAndPolicies:
             return versioned
         if hook.get("failurePolicy") == "Ignore":
             return None
-        raise ApiError("InternalError", f'Internal error occurred: webhook "{hook["name"]}": {problem}')
+        raise request.forbidden(f'webhook "{hook["name"]}": {problem}')
 
-    async def _ask(self, hook: Mapping[str, Any], request: Request, versioned: Request, kind: str) -> Document | None:
-        """Send `versioned` to a webhook, and return its response if it allows the request.
+    async def _ask(self, hook: Mapping[str, Any], request: Request, versioned: Request, kind: str) -> list[Document]:
+        """Send `versioned` to a webhook, and return the operations of its patch.
 
-        Return None if the call failed and the failure policy is Ignore. Raises ApiError for a denial or any other
-        failure.
+        Raises ApiError for a denial, and for a failed call unless the failure policy is Ignore.
         """
         name = hook["name"]
         if request.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
@@ -252,8 +258,8 @@ class WebhooksAndPolicies:
         uid = self._context.entropy.uid()
         review_body = {
             **review_request(versioned, request.resource, uid),
-            "object": versioned.document,
-            "oldObject": versioned.old,
+            "object": _as_sent(versioned, versioned.document),
+            "oldObject": _as_sent(versioned, versioned.old),
         }
         version = next((accepted for accepted in hook["admissionReviewVersions"] if accepted in REVIEW_VERSIONS), "v1")
         review = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "request": review_body}
@@ -261,28 +267,27 @@ class WebhooksAndPolicies:
         started = self._context.clock.monotonic()
         try:
             answer = await self._client.post(hook["clientConfig"], msgspec.json.encode(review), hook["timeoutSeconds"])
-            response = _response(answer, uid, version)
-        except (WebhookError, msgspec.DecodeError) as error:
+            verdict = read_verdict(answer, webhook=name, uid=uid, version=version, mutating=kind == "admit")
+        except WebhookError as error:
             REQUESTS.labels(*labels, "600").inc()  # Kubernetes' code for no answer
             if hook.get("failurePolicy") == "Ignore":
                 FAILED_OPEN.labels(name, kind).inc()
                 log.warning('failed calling webhook "%s", failing open: %s', name, error)
-                return None
+                return []
             REJECTED.labels(*labels, "calling_webhook_error", "0").inc()
             raise ApiError(
                 "InternalError",
                 f'Internal error occurred: failed calling webhook "{name}": failed to call webhook: {error}',
             ) from None
-        request.warnings += [str(warning) for warning in response.get("warnings") or ()]
-        for key, value in response.get("auditAnnotations", {}).items():
+        request.warnings += verdict.warnings
+        for key, value in verdict.audit_annotations.items():
             audit.annotate(f"{name}/{key}", str(value))
         DURATION.labels(*labels).observe(self._context.clock.monotonic() - started)
         REQUESTS.labels(*labels, "200").inc()
-        if response["allowed"] is not True:
-            refusal = _denial_error(name, response.get("status") or {})
-            REJECTED.labels(*labels, "no_error", str(refusal.code)).inc()
-            raise refusal
-        return response
+        if verdict.denial is not None:
+            REJECTED.labels(*labels, "no_error", str(verdict.denial.code)).inc()
+            raise verdict.denial
+        return verdict.patch
 
 
 def _canonical(document: Document | None) -> bytes:
@@ -317,41 +322,8 @@ def _digest(phase: str, request: Request) -> bytes:
     return hashlib.sha256(msgspec.json.encode(inputs, order="deterministic")).digest()
 
 
-def _response(answer: bytes, uid: str, version: str) -> Document:
-    """Return the response part of a webhook's answer. Raises WebhookError."""
-    review = msgspec.json.decode(answer)
-    response = review.get("response") if isinstance(review, dict) else None
-    if not isinstance(response, dict):
-        raise WebhookError("the webhook's AdmissionReview has no response field")
-    if version == "v1beta1":  # its responses need not name the request's uid or the patch type
-        review = {"apiVersion": "admission.k8s.io/v1beta1", "kind": "AdmissionReview", **review}
-        response = {"uid": uid, **response}
-        if response.get("patch"):
-            response.setdefault("patchType", "JSONPatch")
-    if review.get("apiVersion") != f"admission.k8s.io/{version}" or review.get("kind") != "AdmissionReview":
-        raise WebhookError(
-            f"expected webhook response of admission.k8s.io/{version}, Kind=AdmissionReview, "
-            f"got {review.get('apiVersion')}, Kind={review.get('kind')}"
-        )
-    if response.get("uid") != uid:
-        raise WebhookError(f"expected response.uid={uid!r}, got {response.get('uid')!r}")
-    if not isinstance(response.get("allowed"), bool):
-        raise WebhookError("the webhook's response lacks the field allowed")
-    for field, kind in (("warnings", list), ("auditAnnotations", dict), ("status", dict)):
-        if response.get(field) is None:
-            response.pop(field, None)
-        elif not isinstance(response[field], kind):
-            raise WebhookError(f"the field {field} in the webhook's response has the wrong type")
-    return response
-
-
-def _denial_error(name: str, status: Mapping[str, Any]) -> ApiError:
-    explanation = status.get("message") or status.get("reason")
-    message = f'admission webhook "{name}" denied the request'
-    message += f": {explanation}" if explanation else " without explanation"
-    code = status.get("code")
-    code = code if isinstance(code, int) and 400 <= code < 600 else 400
-    reason = str(status.get("reason") or "")
-    if reason not in REASONS:
-        reason = next((known for known, (number, _) in REASONS.items() if number == code), "Forbidden")
-    return ApiError(reason, message, code=code)
+def _as_sent(request: Request, document: Document | None) -> Document | None:
+    """Return a copy of one of the request's objects with the empty fields that webhooks expect, such as `status: {}`."""
+    if document is None or request.kind.kind != request.resource.kind:
+        return registry.copy(document) if document is not None else None
+    return as_sent(request.resource, document)

@@ -14,6 +14,8 @@ import msgspec
 from control.api.webhooks.client import WebhookClient, WebhookError
 from control.registry.custom.conversion import Converter
 from control.registry.custom.definitions import CONVERSION_REVIEWS
+from control.registry.fielderrors import ErrorList
+from control.registry.metadata import validate_annotations, validate_labels
 from steersman.clock import Entropy
 from steersman.document import Document
 from steersman.errors import ApiError
@@ -73,9 +75,26 @@ def _parse_response(answer: Any, uid: str, documents: list[Document], api_versio
         for field in ("name", "namespace", "uid"):
             if meta.get(field, "") != old.get(field, ""):
                 raise WebhookError(f"invalid converted object at index {index}: metadata.{field} must not be changed")
+        _check_labels_and_annotations(meta, old, index)
         # Of metadata only labels and annotations may change.
         document["metadata"] = {
             **{name: value for name, value in old.items() if name not in ("labels", "annotations")},
             **{name: meta[name] for name in ("labels", "annotations") if meta.get(name)},
         }
     return converted
+
+
+def _check_labels_and_annotations(metadata: Document, original: Document, index: int) -> None:
+    """Validate what the webhook has changed, because a converted object is stored without further validation."""
+    errors = ErrorList()
+    for field, validate in (("labels", validate_labels), ("annotations", validate_annotations)):
+        values = metadata.get(field)
+        if values is None or values == original.get(field):
+            continue
+        if isinstance(values, dict) and all(isinstance(value, str) for value in values.values()):
+            validate(values, f"metadata.{field}", errors)
+        else:
+            errors.invalid(f"metadata.{field}", values, "must be a map of strings")
+    if errors:
+        cause = errors.causes[0]
+        raise WebhookError(f"invalid metadata of converted object at index {index}: {cause.field}: {cause.message}")

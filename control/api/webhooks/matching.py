@@ -115,7 +115,13 @@ def review_request(request: Request, sent: Resource, uid: str = "") -> Document:
         "dryRun": request.dry_run,
     }
     if request.operation in OPTIONS:
-        review["options"] = {"apiVersion": "meta.k8s.io/v1", "kind": OPTIONS[request.operation]}
+        review["options"] = {
+            "apiVersion": "meta.k8s.io/v1",
+            "kind": OPTIONS[request.operation],
+            **(request.options or {}),
+        }
+        if request.dry_run:
+            review["options"]["dryRun"] = ["All"]
     if request.subresource:
         review["subResource"] = review["requestSubResource"] = request.subresource
     if request.namespace:

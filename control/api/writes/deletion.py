@@ -20,6 +20,7 @@ from control.api.messages import object_of, object_of_kv, uid_of
 from control.api.reads.objects import check_namespace
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
+from control.api.writes.options import delete_options
 from control.api.writes.parameters import PROPAGATION
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
@@ -73,6 +74,7 @@ class Deletion(Write):
         admission.admit(request, view)
         webhooks = context.webhooks_for(resource)
         if webhooks is not None:
+            request.options = delete_options(self._request)
             request.old = await conversion.document_of(resource, current)
             await webhooks.mutate(request, view, self._webhook_responses)
             await webhooks.validate(request, view, self._webhook_responses)

@@ -7,6 +7,7 @@ several API versions also need conversions between those versions.
 from __future__ import annotations
 
 import dataclasses
+import logging
 from functools import partial
 from typing import Final
 
@@ -18,6 +19,8 @@ from control.registry.fielderrors import ErrorList
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+
+log = logging.getLogger("control.api")
 
 CLIENT_MAX: Final = 256  # a client's name is truncated to this length, because the derived manager name is cached
 # Lists that Go writes as null if they are unset. A creator owns them if it sends `[]`, which normalization hides.
@@ -85,7 +88,11 @@ class ManagedFields:
             writer = managedfields.FieldManager(
                 self.manager, managedfields.UPDATE, resource.api_version, subresource, now
             )
-            return await managedfields.entries_after_update(kind, old, document, writer)
+            try:
+                return await managedfields.entries_after_update(kind, old, document, writer)
+            except ApiError as error:  # a conversion webhook is down, and finalizers must still be removable
+                log.warning("keeping the managedFields of %s %s: %s", resource.kind, old["metadata"]["name"], error)
+                return stored
         writer = managedfields.FieldManager(self.manager, managedfields.UPDATE, SCALES.api_version, subresource, now)
         old_scale = managedfields.tracked_scale(kind, to_scale(resource, old), stored)
         new_scale = managedfields.tracked_scale(kind, to_scale(resource, document), [])

@@ -30,6 +30,7 @@ from control.api.writes import builtin_definitions, restorations
 from control.api.writes.allocation import ALLOCATING_RESOURCES, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
+from control.api.writes.options import write_options
 from control.api.writes.parameters import UNNAMED, named_in
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
@@ -68,6 +69,7 @@ class Change(Write):
         self._mode = mode_of(options)
         self._cause = cause_of(options, caller)
         self._managed_fields = ManagedFields(context, options, caller)
+        self._options = options
         self._dry_run = options.dry_run
         self._restores = restorations.is_restoration(options, caller)
         self._quota = QuotaAccounting(context)
@@ -196,6 +198,7 @@ class Change(Write):
         admission.admit(request, view)
         webhooks = context.webhooks_for(resource)
         if webhooks is not None and is_scale:
+            request.options = write_options(self._options)
             await webhooks.mutate(request, view, self._webhook_responses)
             document = registry.from_scale(resource, document, request.subject)
         elif webhooks is not None:
@@ -207,6 +210,10 @@ class Change(Write):
             warnings += await self._excuse(error, resource, document)
         if is_scale:
             request.document = registry.to_scale(resource, document)
+        if entries:
+            document["metadata"]["managedFields"] = entries
+        else:
+            document["metadata"].pop("managedFields", None)
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._webhook_responses)
@@ -223,10 +230,6 @@ class Change(Write):
                     await self._in_requested_version(resource, current),
                     allocation=allocation,
                 )
-            if entries:
-                document["metadata"]["managedFields"] = entries
-            else:
-                document["metadata"].pop("managedFields", None)
             finalized = registry.should_delete_during_update(resource, document)
             quota_ops = self._quota.ops(resource, old, None if finalized else document, dry_run=self._dry_run)
             encoded = await conversion.to_stored(resource, document, current.value, restores=self._restores)
@@ -319,10 +322,10 @@ class Change(Write):
             metadata["managedFields"] = entries
         else:
             metadata.pop("managedFields", None)
+        request.options = write_options(self._options)
         await webhooks.mutate(request, view, self._webhook_responses)
         mutated = request.subject
-        if request.resource.namespaced and mutated["metadata"].get("namespace") != metadata.get("namespace"):
-            raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
+        request.resource.set_namespace(mutated, metadata.get("namespace", ""))
         return mutated, managedfields.initial_entries(entries, mutated["metadata"].get("managedFields", []))
 
     async def _service_account(self, document: Document) -> Document | None:

@@ -131,6 +131,24 @@ async def test_a_webhook_converts_between_versions(api: Any, webhook: Any) -> No
     assert "conversion webhook for shop.example.com/v1, Kind=Site failed: not today" in refused.message
 
 
+async def test_stored_version_can_be_updated_while_the_conversion_webhook_fails(api: Any, webhook: Any) -> None:
+    def convert(request: dict[str, Any]) -> dict[str, Any]:
+        converted = {"apiVersion": request["desiredAPIVersion"], "spec": {"host": "example.com"}}
+        return {"convertedObjects": [request["objects"][0] | converted], "result": {"status": "Success"}}
+
+    webhook.answers["convert"] = convert
+    config = {"clientConfig": webhook.config("convert"), "conversionReviewVersions": ["v1"]}
+    await define(api, definition(conversion={"strategy": "Webhook", "webhook": config}))
+    created = await api.made(f"{GROUP}/v1alpha1/namespaces/default/sites", site("v1alpha1", hostname="example.com"))
+    webhook.answers["convert"] = lambda _: {"result": {"status": "Failure"}}
+    patch = {"metadata": {"labels": {"a": "b"}}}
+    patched = await api.ask(
+        "PATCH", f"{GROUP}/v1/namespaces/default/sites/a", patch, Content_Type="application/merge-patch+json"
+    )
+    assert patched.status == 200
+    assert patched.json["metadata"]["managedFields"] == created["metadata"]["managedFields"]
+
+
 async def test_kubectl_sees_custom_kinds_as_its_own(cluster: Any, api: Any, tmp_path: Path) -> None:
     import asyncio
     import shutil

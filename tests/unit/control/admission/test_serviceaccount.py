@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from control.admission import CREATE, Config, Request, View
-from control.admission.serviceaccount import MOUNT_PATH, admit
+from control.admission.serviceaccount import MOUNT_PATH, account_of, admit
 from control.registry import REGISTRY
 
 MOUNTED = {"name": "kube-api-access-x4z7p", "readOnly": True, "mountPath": MOUNT_PATH}
@@ -17,6 +17,8 @@ def admitted(spec: dict[str, Any], account: dict[str, Any] | None, *, enabled: b
     """The spec after admission, or the refusal's message."""
     document = {"metadata": {"name": "p", "namespace": "shop"}, "spec": spec}
     request = Request(CREATE, REGISTRY.find(kind="Pod"), document, suffix="x4z7p")
+    if account is not None:
+        account = {"metadata": {"name": account_of(request.subject["spec"])}, **account}
     refusal = admit(request, View({}, account=account, config=Config(service_accounts=enabled)))
     return spec if refusal is None else (refusal.code, refusal.message)
 
