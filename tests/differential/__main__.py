@@ -5,14 +5,15 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import click
 
 from tests.check.parts import ROOT
-from tests.differential import results, servers
+from tests.differential import recording, results, servers
 from tests.differential.areas import AREAS, choose_area
 from tests.differential.campaign import Campaign, in_parallel, prepare
 from tests.differential.engine.client import Cluster
@@ -64,7 +65,8 @@ def run(options: Options, areas: tuple[str, ...], seed: int, sequences: int) -> 
     names = list(areas) or [name for name, area in AREAS.items() if not (area.calls_back and options.kubernetes)]
     tasks = [Result(choose_area(names, number), number) for number in range(seed, seed + sequences)]
     with _campaign(options, tasks) as campaign:
-        _finish(options, in_parallel(campaign.generate, tasks, options.threads))
+        passed = _report(options, in_parallel(campaign.generate, tasks, options.threads))
+    sys.exit(not passed)
 
 
 @main.command()
@@ -85,6 +87,18 @@ def shrink(options: Options, file: Path, seconds: float) -> None:
 
 
 @main.command()
+@click.pass_obj
+def record(options: Options) -> None:
+    """Rewrite the record that plain ./check replays. A sequence with an unlisted difference is reported and left out."""
+    recordings = []
+    with _campaign(replace(options, corpus=None), []) as campaign:
+        passed = _report(options, in_parallel(partial(campaign.record, recordings), recording.tasks(), options.threads))
+    recording.save(recordings)
+    print(f"Recorded {len(recordings)} sequences in {recording.FILE}.")
+    sys.exit(not passed)
+
+
+@main.command()
 @click.argument("files", nargs=-1, required=True, type=FILE)
 def report(files: tuple[Path, ...]) -> None:
     """Print the report for some results files."""
@@ -96,7 +110,8 @@ def _revisit(options: Options, file: Path, work: Callable[[Campaign, Result], Re
     if not tasks:
         raise click.ClickException(f"no sequence in {file} has an unlisted difference")
     with _campaign(options, tasks) as campaign:
-        _finish(options, in_parallel(lambda task: work(campaign, task), tasks, options.threads))
+        passed = _report(options, in_parallel(lambda task: work(campaign, task), tasks, options.threads))
+    sys.exit(not passed)
 
 
 @contextmanager
@@ -120,15 +135,15 @@ def _campaign(options: Options, tasks: list[Result]) -> Iterator[Campaign]:
         yield Campaign(Clusters(webhooks, kubernetes, steersman), corpus)
 
 
-def _finish(options: Options, outcomes: Iterable[Result]) -> None:
-    """Write each result as it comes, so that an interrupted run keeps them. Then report and exit."""
+def _report(options: Options, outcomes: Iterable[Result]) -> bool:
+    """Write each result as it comes, so that an interrupted run keeps them. Return whether all passed."""
     options.output.parent.mkdir(parents=True, exist_ok=True)
     with options.output.open("wb", buffering=0) as file:
         for result in outcomes:
             file.write(results.encode(result))
     finished = results.read(options.output)
     print(results.report(finished), f"\nThe results are in {options.output}.", sep="\n")
-    sys.exit(any(result.failed for result in finished))
+    return not any(result.failed for result in finished)
 
 
 if __name__ == "__main__":

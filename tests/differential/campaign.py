@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
 
-from tests.differential import areas
+from tests.differential import areas, recording
 from tests.differential.areas.definitions import DEFINITIONS
 from tests.differential.engine.client import Cluster
 from tests.differential.engine.differences import unlisted
@@ -64,6 +64,17 @@ class Campaign:
         signature = (unlisted(task.differences) or task.differences)[0].signature
         steps = shrink(task.steps, signature, lambda candidate: self._run_steps(task, candidate), seconds)
         return self.replay(replace(task, steps=steps))
+
+    def record(self, recordings: list[recording.Recording], task: Result) -> Result:
+        """Add a sequence to the recordings, if Kubernetes answers it reliably and Steersman agrees."""
+        kubernetes, steersman = self._clusters.separately()
+        recorded = recording.record(kubernetes, self._corpus, task)
+        if recorded is None:
+            return task
+        result = recording.verify(steersman, recorded)
+        if not result.failed:
+            recordings.append(recorded)
+        return result
 
     def confirm(self, result: Result) -> Result:
         """Keep only the unlisted differences that another run shows too. The others come from timing."""

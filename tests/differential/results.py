@@ -56,7 +56,7 @@ def _failures(results: list[Result]) -> Iterator[str]:
         if result.error:
             yield f"{name} could not be completed: {result.error}"
         first_by_step = {difference.step: difference for difference in reversed(unlisted(result.differences))}
-        for difference in first_by_step.values():
+        for difference in {difference.signature: difference for difference in first_by_step.values()}.values():
             examples[difference.signature].append(f"{name}, {difference}")
     for lines in sorted(examples.values(), key=len, reverse=True):
         yield f"{len(lines):4} × {lines[0]}"

@@ -200,7 +200,7 @@ class WebhooksAndPolicies:
         if document is None:
             request.warnings.append(
                 f'admission webhook "{hook["name"]}" returned a patch for a deletion. The patch is ignored, '
-                "but Kubernetes refuses the deletion: remove DELETE from the webhook's operations"
+                "but Kubernetes refuses the deletion: return no patch for the operation DELETE"
             )
             return True
         try:

@@ -58,7 +58,7 @@ def _writes(subject: Subject) -> list[Step]:
     if "scale" in subject.kind.subresources:
         steps.append(Step("merge", f"{path}/scale", {"spec": {"replicas": rng.randint(1, 2)}}))
     if subject.has_writable_status:
-        steps.append(Step("merge", f"{path}/status", {"metadata": {"annotations": {"a": "b"}}}))
+        steps.append(Step("merge", f"{path}/status", {"status": {}}))
     return steps
 
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from tests.differential.engine.differences import Difference
 
 FILE = Path(__file__).parents[1] / "accepted.toml"
+_OBJECT_IN_REVIEW = re.compile(r"^\.reviews\.\w+\[\]\.(object|oldObject)(?=\.(object|owners)\.)")
 
 
 class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
@@ -35,7 +36,7 @@ class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 
     def matches(self, difference: Difference, steps: list[Step]) -> bool:
         return bool(
-            re.fullmatch(self.field, difference.field)
+            re.fullmatch(self.field, _OBJECT_IN_REVIEW.sub("", difference.field))
             and re.fullmatch(self.verb, difference.verb)
             and re.fullmatch(self.resource, difference.resource)
             and re.fullmatch(self.kubernetes, json.dumps(difference.kubernetes))

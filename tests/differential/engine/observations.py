@@ -64,6 +64,7 @@ class Observer:
         by_webhook: dict[str, list[Json]] = {}
         for name, review in sorted(received, key=lambda entry: entry[0]):
             request = review["request"] | {"uid": "<uid>", "version": review["apiVersion"]}
+            request["userInfo"] = self._normalize(request["userInfo"])
             for key in ("object", "oldObject"):
                 if request.get(key):
                     request[key] = self._stored_object(request[key], has_status=request["operation"] == "CREATE")
@@ -91,8 +92,10 @@ class Observer:
             return {name: self._normalize(value[name], name) for name in sorted(value) if name != "resourceVersion"}
         if isinstance(value, list):
             return [self._normalize(item, key) for item in value]
-        if key.endswith("uid") and value:
+        if key.endswith(("uid", "/credential-id")) and value:
             return "<uid>"
+        if key.startswith("autoscaling.alpha.kubernetes.io/") and str(value).startswith(("{", "[")):
+            return json.loads(value)  # the order of its keys has no meaning
         if key in ALLOCATED_FIELDS and value and value != "None":
             return self._aliases.setdefault(str(value), f"<allocated {len(self._aliases)}>")
         if not isinstance(value, str):

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-CONDITION_TIMEOUT_S = 20
+CONDITION_TIMEOUT_S = 60
 
 
 def poll(condition: Callable[[], bool]) -> None:

@@ -21,7 +21,7 @@ from tests.differential.webhooks.server import WebhookServer
 QUIET_S = 1.6  # Kubernetes' Job controller delays its work by a second
 SETTLE_POLL_S = 0.55
 SETTLE_TIMEOUT_S = 150
-READ_PATIENCE_S = 5.0
+TABLE_PATIENCE_S = 5.0
 _LEFT_BY_CONTROLLERS = (
     "/apis/apps/v1/namespaces/{}/replicasets",
     "/api/v1/namespaces/{}/pods",
@@ -50,9 +50,7 @@ class Run:
         return [found for found in compare(self.steps, kubernetes, steersman) if found.field not in known]
 
 
-def run_sequence(
-    sequence: Sequence, kubernetes: Performer, steersman: Performer, read_patience_s: float = READ_PATIENCE_S
-) -> Run:
+def run_sequence(sequence: Sequence, kubernetes: Performer, steersman: Performer) -> Run:
     """Run until the sequence ends, or the clusters hold different objects."""
     run = Run()
     with suppress(StopIteration):
@@ -62,7 +60,7 @@ def run_sequence(
             if step.verb == "settle":
                 response, differences = Response(200), _settle(run, kubernetes, steersman)
             else:
-                response, differences = _perform(run, kubernetes, steersman, read_patience_s)
+                response, differences = _perform(run, kubernetes, steersman)
             run.differences += differences
             if any(has_diverged(difference, step) for difference in differences):
                 break
@@ -70,12 +68,10 @@ def run_sequence(
     return run
 
 
-def _perform(
-    run: Run, kubernetes: Performer, steersman: Performer, read_patience_s: float
-) -> tuple[Response, list[Difference]]:
+def _perform(run: Run, kubernetes: Performer, steersman: Performer) -> tuple[Response, list[Difference]]:
     """Perform the last step. A table shows what controllers wrote, so it is read again while it differs."""
     step = run.steps[-1]
-    deadline = time.monotonic() + read_patience_s
+    deadline = time.monotonic() + TABLE_PATIENCE_S
     while True:
         response, theirs = kubernetes.perform(step)
         _, ours = steersman.perform(step)
@@ -114,6 +110,9 @@ class Clusters:
         self._webhooks = webhooks
         self.clusters = clusters
         self._thread = threading.local()
+
+    def separately(self) -> list[Clusters]:
+        return [Clusters(self._webhooks, cluster) for cluster in self.clusters]
 
     def _new_namespace(self) -> str:
         namespace = unique_name("n")

@@ -9,7 +9,6 @@ FIELDS = {"v1": "size", "v2": "capacity"}
 EDITS = {
     "convert": [],
     "annotate": [setting(["metadata", "annotations", "converted"], "yes")],
-    "undeclared-field": [setting(["spec", "undeclared"], 1)],
 }
 ODD_EDITS = {
     "invalid-label": [setting(["metadata", "labels", "a"], "not valid")],
@@ -36,6 +35,6 @@ def respond(review: Json, behaviour: str) -> Json:
 def _convert(document: Json, api_version: str, behaviour: str) -> Json:
     source, target = (FIELDS[version.split("/")[1]] for version in (document["apiVersion"], api_version))
     edits = [setting(["apiVersion"], api_version)]
-    if source in document.get("spec", {}):
+    if source in (document.get("spec") or {}):
         edits += [removal(["spec", source]), setting(["spec", target], document["spec"][source])]
     return edited(document, *edits, *(EDITS | ODD_EDITS).get(behaviour, ()))

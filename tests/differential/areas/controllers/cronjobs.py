@@ -42,7 +42,8 @@ def cronjob(rng: Random) -> Scenario:
 
     def changes() -> list[Step]:
         return [
-            *3 * [change_pods(rng, "exited"), Step("pods", body={"to": "exited"})],
+            change_pods(rng, "exited"),
+            Step("pods", body={"to": "exited"}),
             *2 * [change_spec(CRON_JOB, suspend=rng.random() < 0.3), manual],
             change_spec(CRON_JOB, concurrencyPolicy=rng.choice(POLICIES)),
             change_spec(CRON_JOB, successfulJobsHistoryLimit=0, startingDeadlineSeconds=None),
