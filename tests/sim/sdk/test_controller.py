@@ -39,6 +39,22 @@ async def test_apply_reverts_drift_removes_old_fields_and_keeps_those_of_others(
 
 
 @simulated
+async def test_a_field_that_is_none_keeps_the_value_of_another_manager(world: WidgetCluster) -> None:
+    @controller("unscaled", Widget, owns=[Deployment])
+    def unscaled(obj: Widget, context: Context) -> None:
+        template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "a"}]}}
+        spec = {"replicas": None, "selector": {"matchLabels": {"a": "b"}}, "template": template}
+        context.apply(Deployment.from_dict({"metadata": {"name": "x"}, "spec": spec}))
+
+    await world.run(unscaled)
+    await world.client.create(widget())
+    await world.pause(1)
+    await world.client.patch(Deployment, "x", {"spec": {"replicas": 3}})
+    await world.pause(1)
+    assert (await world.client.get(Deployment, "x")).spec.replicas == 3
+
+
+@simulated
 async def test_an_object_that_takes_the_name_just_before_a_write_is_left_alone(world: WidgetCluster) -> None:
     replica = await world.run(keys)
     replica.lag_s = 0.1
