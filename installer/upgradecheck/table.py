@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import celrules, network, nodes, workloads
+from installer.upgradecheck import celrules, controllers, network, nodes, workloads
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
@@ -14,6 +14,7 @@ KINDS: Final = dict.fromkeys(
         *workloads.KINDS,
         *workloads.CEL_KINDS,
         celrules.BINDINGS,
+        controllers.BUDGETS,
         "namespaces",
         "services",
         "csinodes",
@@ -233,6 +234,17 @@ CHECKS: Final = {
         ),
     ),
     (0, 5, 0): (
+        Check(
+            controllers.blocking_budgets,
+            "A disruption budget allows no eviction if it sets no limit, or if it has maxUnavailable or a percentage "
+            "and selects a running pod of a Job or DaemonSet",
+            "set minAvailable to an integer, or narrow the selector, with `steer edit OBJECT`",
+        ),
+        Check(
+            controllers.claim_template_owners,
+            "A StatefulSet's new claims get the ownerReferences of their template, and are deleted with those owners",
+            "if the claims must outlive these owners, recreate the StatefulSet without the references",
+        ),
         Check(
             celrules.cel_results,
             "CEL functions, has() and comparisons give Kubernetes' results, so these objects may accept or reject "

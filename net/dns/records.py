@@ -370,6 +370,8 @@ def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
 
     spec = service.spec
     publish_not_ready = spec.publish_not_ready_addresses
+    if spec.type == "ExternalName":
+        slices = ()  # they are left over from its earlier type
     return Entry(
         name=service.name,
         namespace=service.namespace,

@@ -250,7 +250,10 @@ def targets_of(
                 for address in family.addresses(endpoint.addresses[:1])  # consumers use only the first
                 for number in numbers
             )
-    return sorted(ready or serving, key=lambda target: (ipaddress.ip_address(target.address), target.port))
+    # Several slices may list an endpoint, and a mirrored slice has no hints. Of these copies, the last one is kept.
+    copies = sorted(ready or serving, key=lambda target: (sorted(target.nodes), sorted(target.zones), target.local))
+    unique = {(target.address, target.port): target for target in copies}
+    return sorted(unique.values(), key=lambda target: (ipaddress.ip_address(target.address), target.port))
 
 
 def nearest(targets: list[Target], node_name: str, zone: str) -> list[Target]:

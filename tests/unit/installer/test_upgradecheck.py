@@ -175,3 +175,34 @@ def test_strict_services_are_named(mode, expected):
     cluster = old_cluster({"kind": "Service", "metadata": metadata, "spec": {"clusterIP": "10.96.0.7"}})
     cluster.versions = {(0, 4, 0)}
     assert results(cluster) == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "owner", "is_named"),
+    [
+        ({}, "ReplicaSet", True),
+        ({"maxUnavailable": 1}, "Job", True),
+        ({"minAvailable": "50%"}, "DaemonSet", True),
+        ({"minAvailable": 1}, "Job", False),
+        ({"maxUnavailable": 1}, "ReplicaSet", False),
+    ],
+)
+def test_budgets_that_will_block_evictions_are_named(limit, owner, is_named):
+    spec = {"selector": {"matchLabels": {"app": "guarded"}}, **limit}
+    budget = {"kind": "PodDisruptionBudget", "metadata": {"name": "budget"}, "spec": spec}
+    selected = pod("guarded", labels={"app": "guarded"})
+    selected["metadata"]["ownerReferences"] = [
+        {"apiVersion": "v1", "kind": owner, "name": "owner", "uid": "u", "controller": True}
+    ]
+    cluster = old_cluster(budget, selected)
+    cluster.versions = {(0, 5, 0)}
+    assert results(cluster) == ({"blocking-budgets": "warning"} if is_named else {})
+
+
+def test_claim_templates_with_owners_are_named():
+    template = {"metadata": {"name": "data", "ownerReferences": [{"kind": "Database", "name": "db", "uid": "u"}]}}
+    cluster = old_cluster(
+        {"kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {"volumeClaimTemplates": [template]}}
+    )
+    cluster.versions = {(0, 5, 0)}
+    assert results(cluster) == {"claim-template-owners": "warning"}

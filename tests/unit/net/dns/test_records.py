@@ -229,3 +229,9 @@ def test_shared_aliases_resolve_only_between_the_namespaces_of_their_group():
     assert [addresses(namespace) for namespace in ("proxy", "own", "stranger")] == [["10.96.0.1"], ["10.96.0.3"], []]
     zone.update("shop/api", None)
     assert addresses("proxy") == []
+
+
+def test_external_name_ignores_the_slices_of_its_earlier_type():
+    service = Service.from_dict({"spec": {"type": "ExternalName", "externalName": "db.example.test"}})
+    left = EndpointSlice.from_dict({"addressType": "IPv4", "endpoints": [{"addresses": ["10.244.1.1"]}]})
+    assert entry_of(service, [left]) == entry_of(service, [])

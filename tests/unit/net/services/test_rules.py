@@ -365,3 +365,9 @@ def test_a_shared_address_gets_rules_only_for_the_ports_that_the_service_holds()
     service["status"]["loadBalancer"]["ingress"][0]["ports"] = [{"port": 81, "protocol": "TCP"}]
     elements = rules(Service.from_dict(service), make_slice(["10.244.1.5"])).elements
     assert {key for _, key in elements if key.startswith("192.0.2.1 .")} == {"192.0.2.1 . 6 . 81"}
+
+
+def test_endpoint_in_two_slices_is_one_target_and_keeps_its_hints():
+    hinted = {"addresses": ["10.244.1.1"], "conditions": {"ready": True}, "hints": {"forZones": [{"name": "east"}]}}
+    (target,) = targets_of(make_service().spec.ports[0], [make_slice([hinted]), make_slice(["10.244.1.1"])], "")
+    assert target.zones == {"east"}
