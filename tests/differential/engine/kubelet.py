@@ -114,6 +114,7 @@ def _report(cluster: Cluster, pod: Json, state: str, exit_code: int = 0) -> None
         "imageID": "",
         "ready": state == "ready",
         "restartCount": restarts + (state == "crashed"),
+        "resources": {},  # without this field, Kubernetes refuses to resize the pod
     }
     phase = "Pending" if state == "pending" else "Running"
     if state in ("exited", "disrupted"):
