@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import msgspec
+
+from control.cel.values import equal
 from steersman.document import Document
+
+_encode_sorted = msgspec.json.Encoder(order="sorted").encode
 
 
 def value_at(value: Any, path: Iterable[str]) -> Any:
@@ -13,6 +18,13 @@ def value_at(value: Any, path: Iterable[str]) -> Any:
     for name in path:
         value = value.get(name) if isinstance(value, dict) else None
     return value
+
+
+def is_same_json(left: Any, right: Any) -> bool:
+    """Whether two JSON values are equal. Unlike `==`, this tells `true` from 1, which matters without a schema."""
+    if left != right:
+        return False
+    return _encode_sorted(left) == _encode_sorted(right) or equal(left, right)  # 1 and 1.0 are encoded differently
 
 
 def copy_fields(target: Document, source: Mapping[str, Any], *names: str) -> None:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.context import Context
-from control.registry.documents import copy_fields
+from control.registry.documents import copy_fields, is_same_json
 from control.registry.fielderrors import ErrorList, at
 
 ANNOTATIONS_LIMIT: Final = 256 << 10  # bytes of all keys and values together: Kubernetes' limit
@@ -199,7 +199,7 @@ def validate_update(metadata: Mapping[str, Any], old: Mapping[str, Any], errors:
 
 def is_same_but_owners(document: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
     """Whether two states of an object are equal apart from their managedFields and resourceVersion."""
-    if {**document, "metadata": None} != {**old, "metadata": None}:
+    if not is_same_json({**document, "metadata": None}, {**old, "metadata": None}):
         return False
     ignored = {"resourceVersion": "", "managedFields": None}
     return {**document["metadata"], **ignored} == {**old["metadata"], **ignored}

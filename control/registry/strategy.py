@@ -19,7 +19,7 @@ from typing import Any, Final
 from control.registry import metadata, unsupported
 from control.registry.codec import copy
 from control.registry.context import IGNORE, Context
-from control.registry.documents import copy_fields, overwrite
+from control.registry.documents import copy_fields, is_same_json, overwrite
 from control.registry.fielderrors import ErrorList, TooManyErrors, added_causes
 from control.registry.kinds.core import finalize_namespace
 from control.registry.resources import Resource, spec_of
@@ -119,7 +119,7 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
     resource.prepare_for_update(document, old)
     meta = document["metadata"]  # version conversion may have replaced the dict
     if resource.has_generation:
-        changed = spec_of(document) != spec_of(old)
+        changed = not is_same_json(spec_of(document), spec_of(old))
         if resource.status_is_data:
             changed = changed or document.get("status") != old.get("status")
         for name in resource.generation_metadata:

@@ -21,6 +21,7 @@ from control.ca.identity import Caller
 from control.registry import Resource, codec, managedfields
 from control.registry.custom.kinds import CustomKind
 from control.registry.custom.nulls import NullField, invalid_nulls
+from control.registry.documents import is_same_json
 from control.registry.managedfields import Entry, lastapplied
 from control.registry.metadata import is_same_but_owners
 from control.registry.strategy import STALE
@@ -102,7 +103,7 @@ class Applying(Change):
     ) -> tuple[Document, list[Entry]]:
         """Return the object that admission will see, and its managedFields. Adds to the configuration's warnings."""
         result = await self._managed_fields.applied(resource, live, config.document, subresource, force=force)
-        if "uid" in live["metadata"] and result.document == managedfields.without_entries(live):
+        if "uid" in live["metadata"] and is_same_json(result.document, managedfields.without_entries(live)):
             document = codec.copy(result.document)  # a stored object is already normalized
         else:
             document = self._normalized(resource, result.document, config.document, config.warnings)

@@ -200,6 +200,20 @@ async def test_emptying_an_object_stores_it_empty_with_a_warning(cluster: Patche
     assert cluster.warnings[0].startswith("spec.limits: this apply removes the field's last contents")
 
 
+async def test_true_replaces_1_in_a_field_without_a_schema(cluster: Patcher) -> None:
+    define_widgets(cluster, a={"x-kubernetes-preserve-unknown-fields": True})
+    await cluster.apply(widget(a=1))
+    result = await cluster.apply(widget(a=True))
+    assert result["spec"]["a"] is True
+
+
+async def test_a_patch_cannot_replace_the_integer_1_with_true(cluster: Patcher) -> None:
+    define_widgets(cluster, a={"type": "integer"})
+    await cluster.apply(widget(a=1))
+    with pytest.raises(ApiError, match="must be of type integer"):
+        await cluster.patch({"spec": {"a": True}}, "merge", "m", "Widget", "x")
+
+
 async def test_null_in_a_field_with_a_default_gets_the_default(cluster: Patcher) -> None:
     define_widgets(cluster, a={**STRING, "default": "d"})
     result = await cluster.apply(widget(a=None))
