@@ -167,12 +167,27 @@ def _validation_errors(resource: Resource, document: Document) -> list[Cause]:
 
 def _existing_errors(resource: Resource, stored: Document) -> list[Cause]:
     """Return the errors in a stored object that an earlier release accepted. They do not block other changes."""
+    normalized = _normalized(resource, stored)
+    return [] if normalized is None else _validation_errors(resource, normalized)
+
+
+def stricter_violations(resource: Resource, stored: Document) -> list[Cause]:
+    """Return why an object that a released version stored could not be created now."""
+    errors = ErrorList()
+    if (normalized := _normalized(resource, stored)) is not None:
+        _validate_metadata(resource, normalized["metadata"], errors)
+        resource.validate(normalized, errors)
+    return errors.newly_refused
+
+
+def _normalized(resource: Resource, stored: Document) -> Document | None:
+    """Return a copy of a stored object as this release would decode it, or None if it would not."""
     normalized = copy(stored)
     try:
         resource.normalize_and_default(normalized, IGNORE)
     except ApiError:
-        return []
-    return _validation_errors(resource, normalized)
+        return None
+    return normalized
 
 
 def _in_current_representation(resource: Resource, document: Document, old: Document) -> Document:

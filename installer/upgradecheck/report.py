@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from installer.upgradecheck import hosts, state
+from installer.upgradecheck import hosts, refusals, state
 from installer.upgradecheck.table import CHECKS, KINDS
 from steersman.client import AsyncClient
 from steersman.clock import parse_time, rfc3339
@@ -119,8 +119,11 @@ async def examine(
         return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh) if ssh else dict(facts)
+    in_progress = _is_in_progress(cluster, now)
+    if not (start and in_progress):  # reading every object again for each host would take long, and stop nothing
+        await refusals.scan(client, cluster)
     report = judge(cluster, ignored)
-    report.in_progress = _is_in_progress(cluster, now)
+    report.in_progress = in_progress
     if start and not report.stops_upgrade:
         try:
             annotations = {STARTED: f"{VERSION} {rfc3339(now)}"}

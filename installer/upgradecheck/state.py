@@ -6,7 +6,7 @@ import asyncio
 import json
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeVar
 
@@ -19,6 +19,7 @@ from steersman.types import KubeObject, Node
 from steersman_cli.machine import nodepages
 from steersman_common import versions
 from steersman_common.ipfamilies import host_of
+from steersman_common.notfound import ignoring
 
 K = TypeVar("K", bound=KubeObject)
 PAGE_SIZE: Final = 500
@@ -41,6 +42,7 @@ class Cluster:
         members: the address of each member, by name.
         documents: the objects by the plural name of their kind, or why they could not be listed.
         summaries: each node's /stats/summary with its pods' "threads" added, or why it could not be read.
+        refused: by kind, the objects that this release would not create, or why the kind could not be listed.
         gaps: a message for each piece of data that the current check could not get.
     """
 
@@ -50,6 +52,7 @@ class Cluster:
     summaries: dict[str, Document | str] = field(default_factory=dict)
     hosts: dict[str, HostFacts] = field(default_factory=dict)
     gaps: set[str] = field(default_factory=set)
+    refused: dict[str, list[Affected] | str] = field(default_factory=dict)
 
     def all(self, plural: str) -> list[Document]:
         documents = self.documents[plural]
@@ -135,12 +138,20 @@ async def _summary(client: AsyncClient, node: str) -> Document | str:
 
 async def _list(client: AsyncClient, kind: str, fields: str) -> list[Document] | str:
     documents: list[Document] = []
-    token = ""
     try:
+        async for page in pages(client, kind, fields):
+            documents += page
+    except ApiError as error:
+        return error.message
+    return documents
+
+
+async def pages(client: AsyncClient, kind: str, fields: str = "") -> AsyncIterator[list[Document]]:
+    """Yield a kind's objects in all namespaces. A kind that the cluster does not serve has none. Raises ApiError."""
+    token = ""
+    with ignoring("NotFound"):
         while True:
             page = await client.list(kind, fields=fields, limit=PAGE_SIZE, continue_token=token)
-            documents += page
+            yield list(page)
             if not (token := page.continue_token):
-                return documents
-    except ApiError as error:
-        return [] if error.reason == "NotFound" else error.message  # NotFound: the kind's definition is not installed
+                return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import celrules, controllers, network, nodes, workloads
+from installer.upgradecheck import celrules, controllers, network, nodes, refusals, workloads
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
@@ -234,6 +234,12 @@ CHECKS: Final = {
         ),
     ),
     (0, 5, 0): (
+        Check(
+            refusals.refused_objects,
+            "Validation follows Kubernetes more closely. These objects keep working and can be restored, but their "
+            "manifests cannot create them again",
+            "correct the field in the manifest, or in the operator that creates the object",
+        ),
         Check(
             controllers.blocking_budgets,
             "A disruption budget allows no eviction if it sets no limit, or if it has maxUnavailable or a percentage "
