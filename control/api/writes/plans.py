@@ -221,7 +221,7 @@ class Change(Write):
         allocation = await self._allocator.on_update(resource, old, document) if allocates else NOTHING
         warnings += allocation.warnings
         try:
-            if _is_unchanged(document, old, entries) and await conversion.is_stored(resource, document, current):
+            if _is_unchanged(document, old, entries) and await conversion.is_stored(resource, old, current):
                 return self._plan(
                     resource,
                     (),

@@ -362,3 +362,14 @@ async def test_a_rule_adds_lists_by_their_keys_and_reads_bytes(cluster: CustomRe
 async def test_an_alternative_may_name_only_declared_fields(cluster: CustomResourceApi) -> None:
     schema = {"type": "object", "anyOf": [{"properties": {"size": {"minimum": 1}}}]}
     await refused(cluster.client.create(definition(schema={"openAPIV3Schema": schema})), "because it is defined in")
+
+
+async def test_applying_the_same_manifest_later_writes_nothing(cluster: CustomResourceApi) -> None:
+    await cluster.define(definition())
+    manifest = pb.Object(json=json.dumps(cron_tab()).encode())
+    request = pb.ApplyRequest(object=manifest, server_side=True, options=pb.WriteOptions(field_manager="flux"))
+    admin = Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
+    await cluster.handlers.apply(request, admin)
+    cluster.clock.advance(60)
+    second = await cluster.handlers.apply(request, admin)
+    assert second.outcome == pb.WriteResponse.UNCHANGED
