@@ -370,6 +370,6 @@ async def test_applying_the_same_manifest_later_writes_nothing(cluster: CustomRe
     request = pb.ApplyRequest(object=manifest, server_side=True, options=pb.WriteOptions(field_manager="flux"))
     admin = Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
     await cluster.handlers.apply(request, admin)
-    cluster.clock.advance(60)
+    cluster.context.clock.advance(60)
     second = await cluster.handlers.apply(request, admin)
     assert second.outcome == pb.WriteResponse.UNCHANGED
