@@ -76,7 +76,7 @@ def _observe(kubernetes: Clusters, task: Result, sequence: Sequence) -> Recordin
     recording = Recording(task.area, task.seed)
     with kubernetes.sessions(own_namespace=True) as (session,), suppress(StopIteration):
         step = next(sequence)
-        while True:
+        while not step.path.endswith(_CONTESTED_STATUS):
             response = Response(200)
             if not _depends_on_timing(step):
                 response, observation = session.perform(step)
@@ -88,7 +88,7 @@ def _observe(kubernetes: Clusters, task: Result, sequence: Sequence) -> Recordin
 
 def _depends_on_timing(step: Step) -> bool:
     has_slow_webhook = "/slow'" in str(step.body)
-    return step.verb in _TIMED_READS or step.path.endswith(_CONTESTED_STATUS) or has_slow_webhook
+    return step.verb in _TIMED_READS or has_slow_webhook
 
 
 class _Playback:

@@ -181,7 +181,10 @@ def _owners(managed_fields: list[Json]) -> Json:
             if not children:
                 field = re.sub(r'(?<=kube-api-access)-\w{5}|(?<=uid":")[^"]*', "", "/".join(path))
                 fields[field.removesuffix("/.").replace("f:", "")] = True
-        fields.pop("metadata/annotations", None)  # a controller may have created the map first
+        for field in list(fields):
+            prefix, _, annotation = field.partition("metadata/annotations")
+            if not prefix and (not annotation or _CONTROLLER_ANNOTATION.match(annotation[1:])):
+                del fields[field]  # a controller may have written it first
         parts = (entry.get(key) for key in ("manager", "operation", "apiVersion", "subresource"))
         owners[" ".join(filter(None, parts))] = fields
     return owners

@@ -19,6 +19,9 @@ def is_reconciled(document: Json) -> bool:
         return {*GARBAGE_COLLECTOR_FINALIZERS, PROTECTION_FINALIZERS.get(kind)}.isdisjoint(finalizers)
     if kind in PROTECTION_FINALIZERS:
         return PROTECTION_FINALIZERS[kind] in finalizers
+    if kind == "CustomResourceDefinition":  # until then, its scope can change
+        conditions = document["status"].get("conditions") or ()
+        return any(condition["type"] == "Established" and condition["status"] == "True" for condition in conditions)
     if kind == "Deployment":  # removing the controller's annotation raises the generation
         return document.get("status", {}).get("observedGeneration") == metadata.get("generation")
     return True
