@@ -39,6 +39,10 @@ NEEDS = {
     "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
     "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
     "kube-apiserver": Need("type kube-apiserver", "put conda-forge's kubernetes-server on the PATH"),
+    "helm4": Need(
+        "type kubectl && helm version --short | grep ^v4",
+        "put conda-forge's kubernetes-client and kubernetes-helm 4 on the PATH",
+    ),
 }
 
 

@@ -138,7 +138,7 @@ _SUITES = (
         "The same generated requests to Kubernetes and to a member",
         (f"{_DIFFERENTIAL}.serialization.compare", f"{_DIFFERENTIAL}.ipfamilies", f"{_DIFFERENTIAL} run"),
         {"DIFFERENTIAL_SEQUENCES": "1000"},
-        needs=("root", "kube-apiserver"),
+        needs=("root", "kube-apiserver", "helm4"),
     ),
     Suite("cel", "CEL's conformance tests, and those of Kubernetes' libraries", needs=(), duration="<1 min"),
     Suite("nginx", "Envoy compared with nginx for the same Ingresses", ("scripts/compare-nginx",), duration="<1 min"),

@@ -65,7 +65,7 @@ def run(options: Options, areas: tuple[str, ...], seed: int, sequences: int) -> 
     names = list(areas) or [name for name, area in AREAS.items() if not (area.calls_back and options.kubernetes)]
     tasks = [Result(choose_area(names, number), number) for number in range(seed, seed + sequences)]
     with _campaign(options, tasks) as campaign:
-        passed = _report(options, in_parallel(campaign.generate, tasks, options.threads))
+        passed = _report(options, campaign.run(tasks, options.threads))
     sys.exit(not passed)
 
 

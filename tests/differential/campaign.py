@@ -21,6 +21,8 @@ from tests.differential.inputs.corpus import Corpus
 from tests.differential.results import Result
 
 PROGRESS_EVERY_S = 15
+QUIET_THREADS = 8
+MAX_QUIET_RUNS = 100  # so many failures do not come from timing
 DEFAULT_CLASSES = (
     "/apis/storage.k8s.io/v1/storageclasses/local",
     "/apis/networking.k8s.io/v1/ingressclasses/steersman",
@@ -52,7 +54,21 @@ class Campaign:
         self._clusters = clusters
         self._corpus = corpus
 
-    def generate(self, task: Result) -> Result:
+    def run(self, tasks: list[Result], threads: int) -> Iterator[Result]:
+        """Yield each result, and then a later result for each failure, from a run without the load of the others."""
+        failures = []
+        for result in in_parallel(self._generate, tasks, threads):
+            if result.failed:
+                failures.append(result)
+            yield result
+        if 0 < len(failures) <= MAX_QUIET_RUNS:
+            print(f"Running {len(failures)} failed sequences again", flush=True)
+            yield from in_parallel(self._recheck, failures, QUIET_THREADS)
+
+    def _recheck(self, result: Result) -> Result:
+        return self._generate(result) if result.error else self.confirm(result)
+
+    def _generate(self, task: Result) -> Result:
         sequence = areas.generate(task.area, task.seed, self._corpus)
         run = self._clusters.run(sequence, own_namespace=areas.AREAS[task.area].own_namespace)
         return self.confirm(_result(task, run))

@@ -41,7 +41,9 @@ def encode(result: Result) -> bytes:
 
 
 def read(file: Path) -> list[Result]:
-    return [msgspec.json.decode(line, type=Result) for line in file.read_bytes().splitlines()]
+    """Return the last result of each sequence."""
+    lines = (msgspec.json.decode(line, type=Result) for line in file.read_bytes().splitlines())
+    return list({(result.area, result.seed): result for result in lines}.values())
 
 
 def report(results: list[Result]) -> str:

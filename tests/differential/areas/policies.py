@@ -49,7 +49,9 @@ def expression_sequence(rng: Random, odd: bool) -> Sequence:
     response = yield Step("create", POLICIES, _printing(expressions), {"dryRun": "All"}, "compilation", expressions)
     refused = refused_expressions(response)
     expressions = ["'active'", *(text for index, text in enumerate(expressions) if index not in refused)]
-    yield Step("create", POLICIES, _printing(expressions), observe="success")
+    response = yield Step("create", POLICIES, _printing(expressions), observe="success")
+    if not response.ok:
+        return
     yield Step("create", BINDINGS, _binding("Warn", {"objectSelector": OWN_OBJECTS}))
     probe = {"metadata": {"name": "probe", "labels": {"case": "$ID"}}, "data": {"a": "b"}}
     yield Step("create", CONFIG_MAPS, probe, {"dryRun": "All"}, "evaluation", expressions)
