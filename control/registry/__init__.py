@@ -59,8 +59,10 @@ from control.registry.kinds import (
     batch,
     certificates,
     clustertrustbundles,
+    configmaps,
     coordination,
     core,
+    cronjobs,
     csi,
     devices,
     discovery,
@@ -93,6 +95,7 @@ from control.registry.tables import table
 REGISTRY = Registry(
     (
         *core.RESOURCES,
+        *configmaps.RESOURCES,
         *endpoints.RESOURCES,
         *serviceaccounts.RESOURCES,
         *events.RESOURCES,
@@ -103,6 +106,7 @@ REGISTRY = Registry(
         *statefulsets.RESOURCES,
         *autoscaling.RESOURCES,
         *batch.RESOURCES,
+        *cronjobs.RESOURCES,
         *certificates.RESOURCES,
         *clustertrustbundles.RESOURCES,
         *coordination.RESOURCES,

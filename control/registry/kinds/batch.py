@@ -1,4 +1,4 @@
-"""The group batch/v1: Job and CronJob.
+"""The group batch/v1: Job.
 
 A new Job gets a selector and pod labels based on its uid, unless it sets manualSelector.
 Source: Kubernetes' batch defaulting and validation.
@@ -12,7 +12,6 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from control import cron
 from control.registry import formats
 from control.registry.codec import copy
 from control.registry.documents import copy_fields
@@ -26,7 +25,7 @@ from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Resource
 from control.registry.selectors import parsed, validate_selector
-from control.registry.tables import NONE, age, created
+from control.registry.tables import created
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.errors import bad_request
@@ -39,7 +38,6 @@ UNLIMITED_BACKOFF: Final = (1 << 31) - 1  # the default backoffLimit if backoffL
 INDEXED_PARALLELISM_MAX: Final = 100_000
 RULES_MAX: Final = 20  # per failure or success policy
 EXIT_CODES_MAX: Final = 255
-CRON_NAME_MAX: Final = 52  # characters; a CronJob's Jobs have names that are 11 characters longer
 _COUNTS: Final = (
     "parallelism",
     "completions",
@@ -64,11 +62,11 @@ def _default_job(document: Document) -> None:
     policy = spec.get("podFailurePolicy")
     if not spec.get("podReplacementPolicy"):
         spec["podReplacementPolicy"] = "Failed" if policy is not None else "TerminatingOrFailed"
-    _default_nested_fields(spec)
+    default_nested_fields(spec)
     _inherit_template_labels(document)
 
 
-def _default_nested_fields(spec: Document) -> None:
+def default_nested_fields(spec: Document) -> None:
     """Set the defaults that a Job's spec also gets inside a CronJob."""
     for rule in (spec.get("podFailurePolicy") or {}).get("rules", ()):
         for condition in rule.get("onPodConditions", ()):
@@ -143,7 +141,7 @@ def _prepare_job(document: Document) -> None:
 
 def _validate_job(document: Document, errors: ErrorList) -> None:
     spec, meta = document["spec"], document["metadata"]
-    _validate_job_spec(spec, "spec", errors)
+    validate_job_spec(spec, "spec", errors)
     if spec["completionMode"] == "Indexed" and spec.get("completions", 0) > 0:
         hostname = f"{meta.get('name', '')}-{spec['completions'] - 1}"
         if formats.dns_label(hostname):
@@ -179,7 +177,7 @@ def _generated_labels(meta: Mapping[str, Any]) -> dict[str, str]:
     return legacy | {f"{PREFIX}{key}": value for key, value in legacy.items()}
 
 
-def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Validate the spec of a Job, or of a CronJob's Job template."""
     for name in _COUNTS:
         errors.at_least(f"{path}.{name}", spec.get(name), 0)
@@ -404,22 +402,10 @@ TOO_MANY_INDEXES: Final = (
 
 
 def _job_warnings(document: Document, old: Document | None) -> list[str]:
-    return [*_index_warnings(document["spec"], "spec"), *of_template("spec", "template")(document, old)]
+    return [*index_warnings(document["spec"], "spec"), *of_template("spec", "template")(document, old)]
 
 
-def _cron_job_warnings(document: Document, old: Document | None) -> list[str]:
-    spec = document["spec"]
-    warnings = [*_index_warnings(spec["jobTemplate"]["spec"], "spec.jobTemplate.spec")]
-    warnings += of_template("spec", "jobTemplate", "spec", "template")(document, old)
-    if old is not None and "TZ" in spec["schedule"]:  # on create, this is a validation error
-        warnings.append(
-            "cannot use TZ or CRON_TZ in spec.schedule, use timeZone instead, see "
-            "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
-        )
-    return warnings
-
-
-def _index_warnings(spec: Mapping[str, Any], path: str) -> Iterator[str]:
+def index_warnings(spec: Mapping[str, Any], path: str) -> Iterator[str]:
     many = spec.get("completions", 0) > MANY_COMPLETIONS and spec.get("parallelism", 0) > HIGH_PARALLELISM
     if spec.get("completionMode") == "Indexed" and many:
         yield f"{path}: {TOO_MANY_INDEXES}"
@@ -452,106 +438,4 @@ JOBS = Resource(
     propagation="Orphan",
 )
 
-# --- CronJob --------------------------------------------------------------------------------------------------------
-
-
-def _default_cron_job(document: Document) -> None:
-    spec = document.setdefault("spec", {})
-    if not spec.get("concurrencyPolicy"):
-        spec["concurrencyPolicy"] = "Allow"
-    spec.setdefault("suspend", False)
-    spec.setdefault("successfulJobsHistoryLimit", 3)
-    spec.setdefault("failedJobsHistoryLimit", 1)
-    job = spec.setdefault("jobTemplate", {})
-    job.setdefault("metadata", {})
-    _default_nested_fields(job.setdefault("spec", {}))
-
-
-def _record_schedule_change(new: Document, old: Document, timestamp: str) -> None:
-    """Note when the schedule last changed, so that the controller does not take earlier times for missed runs."""
-    changed = any(new["spec"].get(name) != old["spec"].get(name) for name in ("schedule", "timeZone"))
-    if since := timestamp if changed else (old["metadata"].get("annotations") or {}).get(cron.CHANGED):
-        new["metadata"]["annotations"] = {**(new["metadata"].get("annotations") or {}), cron.CHANGED: since}
-
-
-def _validate_cron_job(document: Document, errors: ErrorList) -> None:
-    spec = document["spec"]
-    if len(document["metadata"].get("name", "")) > CRON_NAME_MAX:
-        errors.invalid(
-            "metadata.name", document["metadata"]["name"], f"must be no more than {CRON_NAME_MAX} characters"
-        )
-    _validate_schedule(spec, errors)
-    errors.at_least("spec.startingDeadlineSeconds", spec.get("startingDeadlineSeconds"), 0)
-    errors.one_of("spec.concurrencyPolicy", spec["concurrencyPolicy"], ("Allow", "Forbid", "Replace"))
-    for name in ("successfulJobsHistoryLimit", "failedJobsHistoryLimit"):
-        errors.at_least(f"spec.{name}", spec[name], 0)
-    job = spec["jobTemplate"]["spec"]
-    _validate_job_spec(job, "spec.jobTemplate.spec", errors)
-    if "selector" in job:
-        with errors.stricter():
-            errors.invalid("spec.jobTemplate.spec.selector", job["selector"], "`selector` will be auto-generated")
-    if job.get("manualSelector"):
-        errors.unsupported("spec.jobTemplate.spec.manualSelector", True, ("nil", "false"))
-
-
-def _validate_schedule(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    schedule = spec.get("schedule", "")
-    if not schedule:
-        errors.required("spec.schedule")
-    elif "TZ=" in schedule:
-        errors.invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
-    else:
-        try:
-            cron.parse(schedule)
-        except ValueError as error:
-            errors.invalid("spec.schedule", schedule, str(error))
-    zone = spec.get("timeZone")
-    if zone is not None:
-        if not zone:
-            errors.invalid("spec.timeZone", zone, "timeZone must be nil or non-empty string")
-        else:
-            errors.format("spec.timeZone", zone, cron.zone_problem(zone))
-
-
-def _cron_job_row(document: Document, now: dt.datetime) -> list[Any]:
-    spec, status = document["spec"], document.get("status", {})
-    last = status.get("lastScheduleTime")
-    return [
-        document["metadata"]["name"],
-        spec.get("schedule", ""),
-        spec.get("timeZone") or NONE,
-        str(bool(spec["suspend"])),
-        len(status.get("active", ())),
-        age(last, now) if last else NONE,
-        created(document, now),
-        *template_cells(spec["jobTemplate"]["spec"]),
-    ]
-
-
-CRON_JOBS = Resource(
-    group="batch",
-    version="v1",
-    kind="CronJob",
-    plural="cronjobs",
-    short_names=("cj",),
-    categories=("all",),
-    subresources=("status",),
-    default=_default_cron_job,
-    record_change=_record_schedule_change,
-    validate=_validate_cron_job,
-    warn=_cron_job_warnings,
-    columns=(
-        NAME,
-        Column("Schedule", description="The schedule in cron format"),
-        Column("Timezone", description="Time zone of the schedule"),
-        Column("Suspend", "boolean", "Whether creating new Jobs is suspended"),
-        Column("Active", "integer", "Number of running Jobs"),
-        Column("Last Schedule", description="Time since the last Job was scheduled"),
-        AGE,
-        *TEMPLATE_COLUMNS,
-    ),
-    row=_cron_job_row,
-    has_generation=True,
-)
-
-RESOURCES = (JOBS, CRON_JOBS)
+RESOURCES = (JOBS,)

@@ -10,10 +10,11 @@ from functools import partial
 
 import pytest
 
-from steersman import ApiError
+from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.localvolumes import PROVISIONER
+from steersman_common.savedobjects import RESTORE_MANAGER
 from tests.sim.undo.world import (
     CLAIM,
     POD,
@@ -219,13 +220,14 @@ def test_a_repeat_finishes_an_interrupted_undo(prepare: object) -> None:
 
 
 @simulated
-async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: UndoCluster) -> None:
+async def test_a_job_is_restored_with_any_status_that_an_earlier_version_accepted(world: UndoCluster) -> None:
     external = job("shop/migrate")
     external["spec"]["managedBy"] = "example.com/queue"
     await world.apply(manifest("Namespace", "shop"), external)
     conditions = [{"type": "Complete", "status": "True"}, {"type": "Synced", "status": "yes"}]
     status = {"conditions": conditions, "completedIndexes": "0, 1"}
-    await world.client().patch("jobs", "migrate", {"status": status}, "shop", subresource="status")
+    restorer = AsyncClient(world.client().transport, field_manager=RESTORE_MANAGER)
+    await restorer.patch("jobs", "migrate", {"status": status}, "shop", subresource="status")
     assert (await world.undo(await world.delete("jobs", "shop/migrate"))).done
     assert (await world.get("jobs", "shop/migrate"))["status"] == status
 

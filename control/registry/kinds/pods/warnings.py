@@ -79,7 +79,7 @@ def of_template(*template_path: str, named: bool = True) -> Callable[[Document, 
         metadata, spec = document["metadata"], template.get("spec") or {}
         if old is not None and metadata.get("generation") == old["metadata"].get("generation"):
             return list(_pod_level_conflicts(spec, f"{path}.spec"))
-        warnings = []
+        warnings: list[str] = []
         if named and old is None:
             warnings += _name_warnings(metadata.get("name", ""), "Pod names and hostnames")
         return [*warnings, *_pod_warnings(template.get("metadata") or {}, spec, path)]
