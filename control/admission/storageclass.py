@@ -41,7 +41,7 @@ def _check_expansion(request: Request, view: View) -> ApiError | None:
     if _storage(request.subject) <= _storage(request.old):
         return None
     if request.old.get("status", {}).get("phase") != "Bound":
-        return request.forbidden("Only bound persistent volume claims can be expanded")
+        return None  # validation refuses the change, as in Kubernetes
     name = class_of(request.old)
     storage_class = view.find("StorageClass", "", name) if name else None
     if storage_class is None or not storage_class.get("allowVolumeExpansion"):

@@ -393,6 +393,8 @@ def _resumed(job: Job) -> bool:
 def _start_time(state: _Round, ending: Ending | None) -> str | None:
     """When the Job was started, or resumed. Suspending it clears the time."""
     job = state.job
+    if ending is not None and job.status.start_time is None and job.spec.completions != 0:
+        return rfc3339(state.now)  # a finished Job needs a start time, even if it ends while suspended
     if job.spec.suspend and ending is None and not job.status.holds("Suspended"):
         return None
     if job.spec.suspend or (job.status.start_time is not None and not _resumed(job)):

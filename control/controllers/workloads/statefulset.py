@@ -112,8 +112,9 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     desired = ordinals(sts)
     missing = 0 if sts.deleting else len(desired) - sum(ordinal in desired for ordinal in pods)
     pending = sum(pod.status.phase == "Pending" for pod in pods.values())
-    # One ordinal's refused claim must not use up the single retry, and keep the other pods from being recreated.
-    failure = None if view.failure and view.failure.kind == PersistentVolumeClaim.KIND else view.failure
+    failure = view.failure
+    if failure is not None and (failure.kind == PersistentVolumeClaim.KIND or failure.reason == "AlreadyExists"):
+        failure = None  # one ordinal's problem must not use up the single retry, and block the other pods
     burst = creatable(sts, missing, pending, failure, plan)
     state = _Round(sts, history, pods, available, view.claims, plan, burst)
     if not sts.deleting:

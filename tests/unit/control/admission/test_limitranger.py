@@ -149,7 +149,7 @@ def test_a_claim_grows_when_it_is_bound_and_its_class_allows_it() -> None:
     assert storageclass.admit(claim("2Gi", old), grows) is None
     assert "only dynamically provisioned" in message_of(storageclass.admit(claim("2Gi", old), view()))
     pending = {**old, "status": {"phase": "Pending"}}
-    assert "Only bound" in message_of(storageclass.admit(claim("2Gi", pending), grows))
+    assert storageclass.admit(claim("2Gi", pending), view()) is None  # left to validation
 
 
 def test_the_default_priority_class_is_that_of_pods_that_name_none() -> None:

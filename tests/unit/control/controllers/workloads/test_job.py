@@ -410,3 +410,10 @@ def test_a_failed_job_stops_pods_that_kept_failing_and_deletes_the_others(now: A
 
 def test_suspending_a_job_clears_its_start_time(now: Any) -> None:
     assert status_of(reconcile(View(job(suspend=True)), now))["startTime"] is None
+
+
+def test_job_that_ends_while_suspended_gets_a_start_time(now: Any) -> None:
+    suspended = job(
+        {"startTime": None, "succeeded": 1, "conditions": [{"type": "Suspended", "status": "True"}]}, suspend=True
+    )
+    assert status_of(reconcile(View(suspended), now))["startTime"] == rfc3339(now)

@@ -430,3 +430,11 @@ def test_claim_gets_the_finalizers_and_owners_of_its_template(stateful_set: Any,
     sts = stateful_set(volumeClaimTemplates=[template], persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete"})
     (claim,) = created(reconcile(View(sts), now), "PersistentVolumeClaim")
     assert (claim["metadata"]["finalizers"], claim["metadata"]["ownerReferences"]) == (["example.com/x"], owners)
+
+
+def test_ordinal_whose_name_is_taken_does_not_block_parallel_pods(stateful_set: Any, now: Any) -> None:
+    taken = Failure("AlreadyExists", 'pods "db-0" already exists', "Pod", "create")
+    assert names(reconcile(View(stateful_set(2, podManagementPolicy="Parallel"), failure=taken), now)) == [
+        "db-0",
+        "db-1",
+    ]
