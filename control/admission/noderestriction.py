@@ -72,6 +72,8 @@ def _pod(request: Request, node: str, view: View) -> str | ApiError | None:
                 return f'node "{node}" can only update pod status for {own_pods}'
             if _labels(request.subject) != _labels(request.old or {}):
                 return f'node "{node}" cannot update labels through pod status'
+            if _finalizers(request.subject) != _finalizers(request.old or {}):
+                return f'node "{node}" cannot update finalizers through pod status'
             return _claim_statuses(request, node)
         case "eviction", _:
             pod = view.find("Pod", request.namespace, request.name) or {}
@@ -212,3 +214,7 @@ def _owners(document: Mapping[str, Any]) -> Any:
 
 def _labels(document: Mapping[str, Any]) -> dict[str, str]:
     return document.get("metadata", {}).get("labels") or {}
+
+
+def _finalizers(document: Mapping[str, Any]) -> Any:
+    return document.get("metadata", {}).get("finalizers") or []

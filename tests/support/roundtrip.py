@@ -64,6 +64,8 @@ async def _write_back(client: AsyncClient, cls: Any, name: str, namespace: str) 
         obj.metadata.labels = labels
     else:
         obj = replace(obj, metadata=replace(obj.metadata, labels=labels))
+    if cls.KIND == "EndpointSlice":  # its generation counts changes of labels
+        document["metadata"]["generation"] += 1
     changed = await client.update(obj, dry_run=True)
     assert _content(changed.to_dict()) == _content(document), f"labelling {cls} changed another field"
 

@@ -232,14 +232,14 @@ class Allocator:
         if spec.get("type") not in ("NodePort", "LoadBalancer"):
             return
         before = set(_node_ports(old))
-        old_node_ports = {(port.get("protocol"), port.get("port")): port.get("nodePort") for port in _ports(old)}
         for index, port in enumerate(_ports(document)):
             path, protocol = f"spec.ports[{index}].nodePort", port.get("protocol", "TCP")
             if not port.get("nodePort"):
                 if spec["type"] == "LoadBalancer" and spec.get("allocateLoadBalancerNodePorts") is False:
                     continue
-                previous = old_node_ports.get((port.get("protocol"), port.get("port")))
-                port["nodePort"] = previous or await self._free_node_port(protocol, document, path)
+                # In a new Service, the protocols of one port number share a node port.
+                group = [port] if old else [other for other in _ports(document) if other["port"] == port["port"]]
+                port["nodePort"] = await self._shared_node_port(group, document, path)
             key = f"{NODE_PORTS}{protocol}-{port['nodePort']}"
             if key in before or key in allocation.reserved:
                 continue
@@ -264,7 +264,7 @@ class Allocator:
         """Allocate the port at which every node reports to load balancers whether it has endpoints."""
         path = "spec.healthCheckNodePort"
         if not spec.get("healthCheckNodePort"):
-            spec["healthCheckNodePort"] = await self._free_node_port("TCP", document, path)
+            spec["healthCheckNodePort"] = await self._free_node_port(["TCP"], document, path)
         port = spec["healthCheckNodePort"]
         key = f"{NODE_PORTS}TCP-{port}"
         if key in before:
@@ -274,10 +274,18 @@ class Allocator:
             raise _invalid_field(document, path, f"Invalid value: {port}: {problem}")
         self._reserve(key, document, allocation)
 
-    async def _free_node_port(self, protocol: str, document: Document, path: str) -> int:
+    async def _shared_node_port(self, ports: list[Document], document: Document, path: str) -> int:
+        """Return the node port that one of `ports` already has, or else one that is free for all their protocols."""
+        for port in ports:
+            if port.get("nodePort"):
+                return int(port["nodePort"])
+        return await self._free_node_port([port.get("protocol", "TCP") for port in ports], document, path)
+
+    async def _free_node_port(self, protocols: list[str], document: Document, path: str) -> int:
         for number in _search_order(RESERVED_PORTS, len(NODE_PORT_RANGE), self._context.entropy.jitter()):
             port = NODE_PORT_RANGE[number]
-            if not await self._is_allocated(f"{NODE_PORTS}{protocol}-{port}"):
+            taken = [await self._is_allocated(f"{NODE_PORTS}{protocol}-{port}") for protocol in protocols]
+            if not any(taken):
                 return port
         raise _invalid_field(document, path, "all node ports are allocated: delete a Service")
 

@@ -27,8 +27,10 @@ def parse_indexes(text: str, completions: int) -> list[range]:
     Raises:
         ValueError: the text is malformed, or the indexes do not increase or are not below `completions`.
     """
+    if not text:
+        return []
     intervals: list[range] = []
-    for part in text.split(",") if text else ():
+    for part in text.split(","):
         first, dash, end = part.partition("-")
         if not first.isdecimal() or (dash and not end.isdecimal()):
             raise ValueError(f"cannot parse {part!r}: write indexes in the form 0,2-4")
@@ -83,7 +85,8 @@ def _validate_counts(spec: Part, status: Part, old_status: Part, errors: ErrorLi
     if "ready" in status and status["ready"] > status.get("active", 0):
         errors.invalid("status.ready", status["ready"], "cannot set more ready pods than active")
     can_shrink = spec.get("completionMode") == "Indexed" and spec.get("completions") == spec.get("parallelism")
-    for name in ("failed",) if can_shrink else ("failed", "succeeded"):
+    increasing = ("failed",) if can_shrink else ("failed", "succeeded")
+    for name in increasing:
         if status.get(name, 0) < old_status.get(name, 0):
             errors.invalid(f"status.{name}", status.get(name, 0), f"cannot decrease the {name} counter")
     uids: set[str] = set()

@@ -170,6 +170,23 @@ def test_a_node_cannot_have_the_garbage_collector_delete_it() -> None:
 
 
 @pytest.mark.parametrize(
+    ("kind", "field", "value"),
+    [
+        ("Node", "ownerReferences", [{"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "1"}]),
+        ("PersistentVolumeClaim", "ownerReferences", [{"apiVersion": "v1", "kind": "Pod", "name": "gone", "uid": "1"}]),
+        ("PersistentVolumeClaim", "finalizers", ["example.com/hold"]),
+        ("Pod", "finalizers", ["example.com/hold"]),
+        ("Pod", "labels", {"app": "other"}),
+    ],
+)
+def test_a_node_cannot_change_protected_metadata_through_a_status(kind: str, field: str, value: Any) -> None:
+    old = node() if kind == "Node" else POD
+    new = old | {"metadata": old["metadata"] | {field: value}}
+    assert noderestriction.admit(write_of(kind, UPDATE, old, old, "status"), VIEW) is None
+    assert noderestriction.admit(write_of(kind, UPDATE, new, old, "status"), VIEW) is not None
+
+
+@pytest.mark.parametrize(
     ("request_", "message"),
     [
         (write_of("CSINode", CREATE, node("n2")), "CSINode with the same name"),

@@ -125,6 +125,20 @@ async def test_node_ports_come_and_go_with_the_type(api):
     assert await api.keys(NODE_PORTS) == []
 
 
+async def test_the_protocols_of_one_port_share_a_node_port(api):
+    ports = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}]
+    made = await api.client.create(service("a", type="NodePort", ports=ports))
+    number = made["spec"]["ports"][0]["nodePort"]
+    assert await api.keys(NODE_PORTS) == [f"TCP-{number}", f"UDP-{number}"]
+
+
+async def test_a_port_whose_node_port_moves_to_another_gets_a_new_one(api):
+    await api.client.create(service("a", type="NodePort", ports=[{"name": "old", "port": 80, "nodePort": 30_000}]))
+    ports = [{"name": "old", "port": 80}, {"name": "new", "port": 81, "nodePort": 30_000}]
+    await api.client.patch("services", "a", {"spec": {"ports": ports}})
+    assert len(await api.keys(NODE_PORTS)) == 2
+
+
 async def test_the_lowest_node_ports_are_left_to_services_that_name_theirs(api):
     given = [await api.client.create(service(f"s{n}", type="NodePort")) for n in range(50)]
     assert min(one["spec"]["ports"][0]["nodePort"] for one in given) >= 30_086
