@@ -126,7 +126,7 @@ async def test_objects_are_created_patched_in_every_way_and_deleted(api: client.
         assert 'conflict with \\"one\\"' in conflict.value.body
         scale = apps.read_namespaced_deployment_scale("web", namespace)
         scale.spec.replicas, scale.metadata.resource_version = 0, None
-        assert apps.replace_namespaced_deployment_scale("web", namespace, scale).spec.replicas == 0
+        assert apps.replace_namespaced_deployment_scale("web", namespace, scale).spec.replicas is None  # 0 is omitted
         dry = apps.patch_namespaced_deployment("web", namespace, {"spec": {"replicas": 9}}, dry_run="All")
         assert dry.spec.replicas == 9
         assert apps.read_namespaced_deployment("web", namespace).spec.replicas == 0
