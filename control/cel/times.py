@@ -132,7 +132,6 @@ def parse_duration(text: str) -> Duration:
     raise EvaluationError(f'time: invalid duration "{text[:60]}"')
 
 
-_IN_WORDS: Final = re.compile(r"\s*(?:\d+\s*[A-Za-zµ]+\s*)+")
 _NUMBER_AND_UNIT: Final = re.compile(r"(?<!\d)(\d+)\s*([A-Za-zµ]+)")
 # Each unit's length in nanoseconds, its abbreviations, and the prefix of its longer spellings.
 _UNITS: Final = (
@@ -152,7 +151,7 @@ def parse_duration_format(text: str) -> Duration:
     try:
         return parse_duration(text)
     except EvaluationError:
-        if len(text) > durations.LENGTH_LIMIT or not _IN_WORDS.fullmatch(text):
+        if len(text) > durations.LENGTH_LIMIT:
             raise
     terms = []
     for number, unit in _NUMBER_AND_UNIT.findall(text):

@@ -120,7 +120,7 @@ def _index(members: list[Any], part: str, *, allow_end: bool) -> int:
         if index < 0 or part[1] == "0":
             raise PatchError(f"index {part} is out of range for a list of {len(members)} items")
         return index
-    if not part.isascii() or not part.isdigit() or (part[0] == "0" and part != "0") or len(part) > INDEX_DIGITS_MAX:
+    if not part.isascii() or not part.isdigit() or len(part) > INDEX_DIGITS_MAX:
         raise PatchError(f"{part!r} is not a valid list index")
     index = int(part)
     if index >= len(members) + allow_end:

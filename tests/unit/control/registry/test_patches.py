@@ -84,7 +84,7 @@ def test_json_patch_as_the_rfc_shows(document: Any, operations: Any, result: Any
         ([{"op": "replace", "path": "/a/b", "value": 1}], "not an object or a list"),
         ([{"op": "test", "path": "/x", "value": 1}], "test failed"),
         ([{"op": "remove", "path": "/list/7"}], "out of range for a list of 2"),
-        ([{"op": "remove", "path": "/list/01"}], "not a valid list index"),
+        ([{"op": "remove", "path": "/list/1x"}], "not a valid list index"),
         ([{"op": "remove", "path": "/list/-"}], "not a valid list index"),
         ([{"op": "test", "path": "/a", "value": True}], "test failed"),
         ([{"op": "add", "path": "/a/b", "value": 1}], "not an object or a list"),

@@ -33,3 +33,7 @@ from control.registry.custom.formats import matches_format
 def test_a_text_fits_its_format_or_not(format_name: str, fitting: list[str], others: list[str]) -> None:
     assert [text for text in fitting if not matches_format(format_name, text)] == []
     assert [text for text in others if matches_format(format_name, text)] == []
+
+
+def test_a_duration_may_have_other_text_around_its_terms() -> None:
+    assert matches_format("duration", "PT1H")
