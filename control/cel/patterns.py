@@ -7,6 +7,8 @@ total instruction count.
 
 from __future__ import annotations
 
+import re
+from functools import lru_cache
 from typing import Any, Final
 
 import re2  # type: ignore[import-untyped]
@@ -17,6 +19,10 @@ CACHED_PATTERNS: Final = 4096
 CACHED_INSTRUCTIONS: Final = 4_000_000  # about 100 MB at most; the patterns of a typical CRD have a thousand
 REFUSED_SIZE: Final = 500_000  # the instructions that RE2 compiles before it rejects a pattern as too large
 _TOO_LARGE: Final = "pattern too large"
+_TOO_LITTLE_MEMORY: Final = 100  # bytes: RE2 parses the pattern, and then gives up compiling it
+# A Unicode class (group 1), quoted text, or another escape sequence.
+_ESCAPE: Final = re.compile(r"\\(?:([pP](?:\w|\{\^?\w{1,40}\}))|Q(?:[^\\]|\\(?!E))*|.)", re.DOTALL)
+_FLAGS: Final = re.compile(r"\(\?[-imsU]+")
 
 
 class _Cache:
@@ -74,12 +80,26 @@ def pattern_size(pattern: str) -> int:
 
 
 def syntax_problem(pattern: str) -> str | None:
-    """Return why a pattern cannot be parsed, or None. This is cheap, because RE2 gets no memory to compile it."""
+    """Return why a pattern cannot be parsed, or None. Unlike `regex`, this takes little time for any pattern.
+
+    Case folding and Unicode classes are slow even to parse. So folding is turned off, and each class is parsed alone.
+    """
+    classes = dict.fromkeys(match[0] for match in _ESCAPE.finditer(pattern) if match[1])
+    simplified = _ESCAPE.sub(lambda match: r"\d" if match[1] else match[0], pattern)
+    simplified = _FLAGS.sub(lambda match: match[0].replace("i", "s"), simplified)
+    problems = (*map(_class_problem, classes), _parse_problem(simplified))
+    return next(filter(None, problems), None)
+
+
+def _parse_problem(pattern: str) -> str | None:
     options = _options()
-    options.max_mem = 1
+    options.max_mem = _TOO_LITTLE_MEMORY
     try:
         re2.compile(pattern, options=options)
     except re2.error as error:
         if not _reason(error).startswith(_TOO_LARGE):
             return f"error parsing regexp: {_reason(error)}"
     return None
+
+
+_class_problem: Final = lru_cache(1024)(_parse_problem)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 
 from control.cel import EvaluationError, Program, compile_expression
@@ -52,6 +54,7 @@ def test_stored_expression_keeps_its_verdict(source: str) -> None:
         "duration('1d') > duration('0')",
         "object.name.matches('(?=a)')",
         "object.name.find('(') == ''",
+        r"object.name.matches(r'\p{Nothing}')",
     ],
 )
 def test_bad_constant_is_refused_when_new_and_fails_when_stored(source: str) -> None:
@@ -70,6 +73,7 @@ def test_bad_constant_is_refused_when_new_and_fails_when_stored(source: str) -> 
         "optional.none().orValue(true)",
         "(object.enabled ? [] : [true]).all(x, x)",
         "bool(object.enabled)",
+        r"object.name.matches(r'(?i)[\p{Greek}A]|\\pX|\Q\pX(\E')",
         r"object.name.matches('\\pL{1,50}')",
     ],
 )
@@ -77,3 +81,10 @@ def test_new_expression_is_accepted(source: str) -> None:
     program = compiled(source)
     assert program.refusal is None
     assert program.run({"object": OBJECT}) is True
+
+
+def test_checking_a_constant_pattern_does_not_compile_it() -> None:
+    source = " || ".join(rf"object.name.matches(r'(?i)\pL{{{count}}}')" for count in range(100, 400))
+    started = time.process_time()
+    assert compiled(source).refusal is None
+    assert time.process_time() - started < 0.5  # compiling these patterns takes several seconds
