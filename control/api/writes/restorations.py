@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from control.api.context import cause_of
 from control.ca.identity import Caller
-from control.insight.undo.timeline import change_undone_by
+from control.insight.undo.actors import change_undone_by
 from control.registry import REGISTRY, Resource, decode_stored
 from control.registry.documents import value_at
 from control.registry.fielderrors import StricterCause

@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
+from control.insight.undo.actors import undo_actor
 from control.insight.undo.entry import Inverse
-from control.insight.undo.timeline import undo_actor
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb

@@ -1,5 +1,6 @@
 """Decides what an undo writes, and what it would destroy. `control.api.writes.undoing` carries it out.
 
+    actors     how an undo's writes are marked
     timeline   the history of one object
     attempts   which change a request means, and whether an earlier undo of it was interrupted
     cascade    the objects that were deleted as a result of a change

@@ -10,9 +10,10 @@ from collections.abc import Callable, Sequence
 from control.insight import changes
 from control.insight.changes import Change
 from control.insight.undo import fields
+from control.insight.undo.actors import change_undone_by
 from control.insight.undo.cascade import is_cleaner
 from control.insight.undo.entry import Inverse
-from control.insight.undo.timeline import change_undone_by, is_terminating, timeline_of
+from control.insight.undo.timeline import is_terminating, timeline_of
 from control.insight.why.story import is_person
 from control.insight.why.view import View
 from steersman.errors import ApiError

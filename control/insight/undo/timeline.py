@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -32,18 +31,6 @@ _RECREATED_BY_CONTROLLER: Final = (
     "endpointslices.discovery.k8s.io",
 )
 _MAINTAINED: Final = ("endpoints", "leases.coordination.k8s.io", "ipaddresses.networking.k8s.io")
-_UNDO_ACTOR: Final = re.compile(r"user:.*/undo-([0-9]{1,18})")
-
-
-def undo_actor(revision: int) -> str:
-    """The actor of the writes that undo a change. It names the change, so that an interrupted undo can continue."""
-    return f"undo-{revision}"
-
-
-def change_undone_by(actor: str) -> int:
-    """The change that a stored actor was undoing; 0 for any other actor."""
-    match = _UNDO_ACTOR.fullmatch(actor)
-    return int(match[1]) if match else 0
 
 
 def is_terminating(document: Document) -> bool:
