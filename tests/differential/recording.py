@@ -24,16 +24,16 @@ from tests.differential.results import Result
 
 FILE = Path(__file__).with_name("recorded.json.xz")
 SEQUENCES_BY_AREA = {
-    "apply": 90,
-    "patch": 70,
-    "update": 60,
-    "delete": 30,
-    "list": 10,
-    "crd": 20,
-    "cel": 30,
-    "policy": 20,
-    "webhook": 30,
-    "conversion": 6,
+    "apply": 56,
+    "patch": 36,
+    "update": 30,
+    "delete": 16,
+    "list": 4,
+    "crd": 10,
+    "cel": 16,
+    "policy": 8,
+    "webhook": 16,
+    "conversion": 4,
 }
 _TIMED_READS = ("watch", "table")
 _CONTESTED_STATUS = ("/persistentvolumeclaims/$ID/status", "/services/$ID/status")

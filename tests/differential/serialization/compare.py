@@ -54,11 +54,9 @@ NAMES = {"ipaddresses": "192.0.2.1", "customresourcedefinitions": "as.x.test", "
 IGNORED = ("managedFields", "annotations", "finalizers", "cells", "columnDefinitions", "details")
 EXPECTED = (
     r"\.status\.\w+: only Steersman",  # written by a controller
-    r"Steersman sends \[\], and Kubernetes null",  # see docs/reference/differences.md
     r"csinodes .*\.status: |resourceslices .*\.devices: ",  # Kubernetes has changed since 1.34
-    # Known differences in what an object's creator owns.
-    r"(\.validationActions|\.parentRef|daemonsets \.metadata\.annotations\S*): owned only in Kubernetes",
-    r"certificatesigningrequests \.spec\.\w+: owned only in Steersman",
+    r"Steersman sends \[\], and Kubernetes null",  # empty-list-instead-of-null in accepted.toml
+    r"daemonsets \.metadata\.annotations\S*: owned only in Kubernetes",  # creator-owns-daemonset-generation there
 )
 
 
