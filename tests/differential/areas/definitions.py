@@ -10,7 +10,7 @@ from tests.differential.inputs.customschemas import CONSTRAINTS, RULES, random_s
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 DEFINITION = f"{DEFINITIONS}/things.$ID.example.test"
-TAKES_EFFECT_S = 2
+TAKES_EFFECT_S = 3
 OWNER = {"fieldManager": "manager-a"}
 SCALE = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
 COLUMN_TYPES = ("string", "string", "integer", "number", "boolean", "date")

@@ -11,7 +11,7 @@ from tests.differential.inputs.choices import some
 from tests.differential.inputs.subject import Subject
 from tests.differential.webhooks import admission
 
-TAKES_EFFECT_S = 2
+TAKES_EFFECT_S = 3
 NOT_FROM_CONTROLLERS = {"name": "tester", "expression": "request.userInfo.username == 'admin'"}
 CONDITIONS = ("!request.dryRun", "has(object.metadata.labels)", "oldObject == null", "object.absent == 1")
 SELECTED = {"team": "a"}
