@@ -16,6 +16,7 @@ import msgspec
 from control.insight import helmreleases
 from control.insight.changes import Change
 from control.insight.undo import fields
+from control.insight.undo.actors import change_undone_by
 from control.insight.undo.cascade import cascade, lost_owners
 from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import (
@@ -24,7 +25,6 @@ from control.insight.undo.timeline import (
     VOLUMES,
     Timeline,
     Version,
-    change_undone_by,
     is_terminating,
     owners_of,
     timeline_of,

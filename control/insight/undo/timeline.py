@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from control.admission.serviceaccount import DEFAULT_ACCOUNT, ROOT_CA
+from control.insight.undo.actors import change_undone_by
 from control.insight.why.source import Written
 from control.insight.why.story import is_person, writer
 from control.insight.why.view import View
