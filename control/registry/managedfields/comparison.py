@@ -131,7 +131,7 @@ def _compare_structs(shape: Shape, old: Document, new: Document) -> _Nodes:
         if field is None:
             continue
         if field.always_present:
-            before = field.unset if before is _ABSENT else before
+            before = field.unset if before in (_ABSENT, []) else before  # Kubernetes stores an empty list as null
             after = field.unset if after is _ABSENT else after
         if before is _ABSENT:
             changed[field.element] = _all_fields(field.shape, after)

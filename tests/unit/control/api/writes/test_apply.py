@@ -142,6 +142,13 @@ async def test_an_empty_protocol_is_tcp_and_gets_a_warning(cluster: Patcher, pro
     assert cluster.warnings[0].startswith('.spec.ports[port=80,protocol="TCP"].protocol is empty')
 
 
+async def test_null_does_not_conflict_with_a_list_that_an_update_has_emptied(cluster: Patcher) -> None:
+    limit_range = await cluster.create(manifest("v1", "LimitRange", spec={"limits": [{"type": "Pod"}]}))
+    await cluster.update({**limit_range, "spec": {}})
+    result = await cluster.apply(manifest("v1", "LimitRange", spec={"limits": None}))
+    assert owners(result)["m", "Apply"] == {"f:spec": {"f:limits": {}}}
+
+
 # --- repeated applies ---
 
 
