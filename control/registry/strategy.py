@@ -167,26 +167,29 @@ def _validation_errors(resource: Resource, document: Document) -> list[Cause]:
 
 def _existing_errors(resource: Resource, stored: Document) -> list[Cause]:
     """Return the errors in a stored object that an earlier release accepted. They do not block other changes."""
-    normalized = _normalized(resource, stored)
-    return [] if normalized is None else _validation_errors(resource, normalized)
+    try:
+        return _validation_errors(resource, _normalized(resource, stored))
+    except ApiError:
+        return []
 
 
 def stricter_violations(resource: Resource, stored: Document) -> list[Cause]:
-    """Return why an object that a released version stored could not be created now."""
+    """Return why an object that a released version stored could not be created now.
+
+    Raises:
+        ApiError: 400, this release cannot decode the object.
+    """
+    normalized = _normalized(resource, stored)
     errors = ErrorList()
-    if (normalized := _normalized(resource, stored)) is not None:
-        _validate_metadata(resource, normalized["metadata"], errors)
-        resource.validate(normalized, errors)
+    _validate_metadata(resource, normalized["metadata"], errors)
+    resource.validate(normalized, errors)
     return errors.newly_refused
 
 
-def _normalized(resource: Resource, stored: Document) -> Document | None:
-    """Return a copy of a stored object as this release would decode it, or None if it would not."""
+def _normalized(resource: Resource, stored: Document) -> Document:
+    """Return a copy of a stored object as this release would decode it. Raises ApiError."""
     normalized = copy(stored)
-    try:
-        resource.normalize_and_default(normalized, IGNORE)
-    except ApiError:
-        return None
+    resource.normalize_and_default(normalized, IGNORE)
     return normalized
 
 

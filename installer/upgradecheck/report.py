@@ -120,7 +120,8 @@ async def examine(
     addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
     cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh) if ssh else dict(facts)
     in_progress = _is_in_progress(cluster, now)
-    if not (start and in_progress):  # reading every object again for each host would take long, and stop nothing
+    # Once the upgrade has begun, reading every object again for each host would take long, and stop nothing.
+    if min(cluster.versions) <= max(CHECKS) and not (start and in_progress):
         await refusals.scan(client, cluster)
     report = judge(cluster, ignored)
     report.in_progress = in_progress

@@ -42,7 +42,8 @@ class Cluster:
         members: the address of each member, by name.
         documents: the objects by the plural name of their kind, or why they could not be listed.
         summaries: each node's /stats/summary with its pods' "threads" added, or why it could not be read.
-        refused: by kind, the objects that this release would not create, or why the kind could not be listed.
+        refused: the objects that this release would not create.
+        unvalidated: why `refused` may be incomplete.
         gaps: a message for each piece of data that the current check could not get.
     """
 
@@ -52,7 +53,8 @@ class Cluster:
     summaries: dict[str, Document | str] = field(default_factory=dict)
     hosts: dict[str, HostFacts] = field(default_factory=dict)
     gaps: set[str] = field(default_factory=set)
-    refused: dict[str, list[Affected] | str] = field(default_factory=dict)
+    refused: list[Affected] = field(default_factory=list)
+    unvalidated: list[str] = field(default_factory=list)
 
     def all(self, plural: str) -> list[Document]:
         documents = self.documents[plural]
@@ -146,12 +148,14 @@ async def _list(client: AsyncClient, kind: str, fields: str) -> list[Document] |
     return documents
 
 
-async def pages(client: AsyncClient, kind: str, fields: str = "") -> AsyncIterator[list[Document]]:
+async def pages(
+    client: AsyncClient, kind: str, fields: str = "", size: int = PAGE_SIZE
+) -> AsyncIterator[list[Document]]:
     """Yield a kind's objects in all namespaces. A kind that the cluster does not serve has none. Raises ApiError."""
     token = ""
     with ignoring("NotFound"):
         while True:
-            page = await client.list(kind, fields=fields, limit=PAGE_SIZE, continue_token=token)
+            page = await client.list(kind, fields=fields, limit=size, continue_token=token)
             yield list(page)
             if not (token := page.continue_token):
                 return

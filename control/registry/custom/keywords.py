@@ -8,6 +8,7 @@ In this module, `raw` is the schema node as JSON, and `body` is the "PATH in bod
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import Any, Final
@@ -161,11 +162,16 @@ def _check_bounds(raw: Json, value: float, path: str, body: str, errors: ErrorLi
             errors.invalid(path, value, f"{body} should be less than {high}")
         elif value > high:
             errors.invalid(path, value, f"{body} should be less than or equal to {high}")
-    if step and abs(value / step - round(value / step)) > 1e-9:
+    if step and not _is_multiple(value, step):
         errors.invalid(path, value, f"{body} should be a multiple of {step}")
     elif step and isinstance(value, int) and step == int(step) and value % int(step):  # too large for a float
         with errors.stricter():
             errors.invalid(path, value, f"{body} should be a multiple of {step}")
+
+
+def _is_multiple(value: float, step: float) -> bool:
+    quotient = value / step
+    return math.isfinite(quotient) and abs(quotient - round(quotient)) <= 1e-9
 
 
 def _in_range(raw: Json, number: float) -> bool:

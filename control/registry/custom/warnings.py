@@ -29,7 +29,7 @@ def _of_schemas(definition: Document) -> set[str]:
 
 def _of_node(node: StructuralSchema) -> Iterator[str]:
     format_name = node.raw.get("format")
-    if format_name and not _is_known_format(node.type, format_name):
+    if format_name and not _is_known_format(node.type, str(format_name)):
         yield f"unrecognized format {format_value(format_name)}"
     if node.list_type == "set" and node.items is not None and node.items.type in ("object", "array"):
         yield (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from control.registry import REGISTRY
 from installer.upgradecheck import refusals
 from installer.upgradecheck.state import Affected, Cluster
 from steersman import ApiError
@@ -64,4 +65,22 @@ async def test_a_kind_that_cannot_be_listed_is_named_as_not_checked(monkeypatch)
     monkeypatch.setattr("steersman.client.AsyncClient.list", forbidden)
     cluster = await scanned()
     assert list(refusals.refused_objects(cluster)) == []
-    assert "cannot list pods: no access to v1/Pod" in cluster.gaps
+    assert "cannot validate all pods: no access to v1/Pod" in cluster.gaps
+
+
+def test_a_finished_pod_of_an_operator_does_not_stop_the_upgrade():
+    finished = pod(refused_variable(), owner_version="example.com/v1") | {"status": {"phase": "Succeeded"}}
+    (affected,) = refusals._affected(REGISTRY.find(name="pods"), finished)
+    assert not affected.breaks
+
+
+async def test_an_object_that_cannot_be_validated_is_named_as_not_checked(monkeypatch):
+    def fail_for_pods(resource, _document):
+        if resource.kind == "Pod":
+            raise OverflowError("too large")
+        return []
+
+    monkeypatch.setattr(refusals, "stricter_violations", fail_for_pods)
+    cluster = await scanned(pod())
+    assert list(refusals.refused_objects(cluster)) == []
+    assert cluster.gaps == {"cannot validate pod/web -n default: too large"}

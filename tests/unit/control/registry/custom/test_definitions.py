@@ -179,6 +179,10 @@ def test_an_unknown_format_gives_a_warning() -> None:
     assert define({"type": "object", "properties": fields})[1] == ['unrecognized format "colour"']
 
 
+def test_a_format_that_is_not_a_string_gives_a_warning() -> None:
+    assert define({"type": "array", "items": {"type": "string", "format": 5}})[1] == ["unrecognized format 5"]
+
+
 def test_a_default_may_have_duplicate_items() -> None:
     kind, _ = define(
         {"type": "array", "items": {"type": "integer"}, "x-kubernetes-list-type": "set", "default": [1, 1]}

@@ -82,6 +82,7 @@ def test_numbers_and_their_bounds_are_of_the_format(schema: Any, value: Any, exp
         ({"maximum": 1.5, "exclusiveMaximum": True}, 1, False),
         ({"multipleOf": 0.1}, 1, False),
         ({"multipleOf": 0.1}, 0.3, True),
+        ({"multipleOf": 0.1}, 1e308, False),
         ({"multipleOf": 2}, 2**53 + 1, False),
     ],
 )
