@@ -79,7 +79,11 @@ def _with_hint(cause: Cause, resource: Resource, config: Document) -> Cause:
             _RECREATE_PATCH,
             namespace=metadata["namespace"],
         )
-        hint = f"Server-side apply cannot remove the existing rollingUpdate. Run this once, and apply again: {command}"
+        hint = (
+            "Server-side apply removes rollingUpdate only if an earlier apply has set it. First apply the strategy "
+            "{type: RollingUpdate, rollingUpdate: {maxSurge: 25%}}, and then Recreate. Or run this once and apply "
+            f"again, after which changing the type back needs --force-conflicts: {command}"
+        )
     elif resource.is_custom and cause.reason == "FieldValueTypeInvalid" and cause.message.endswith(': "null"'):
         hint = _NULL_IN_MANIFEST
     else:

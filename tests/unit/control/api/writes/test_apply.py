@@ -8,6 +8,7 @@ import json
 from typing import Any
 
 import pytest
+import yaml
 
 from control.api.handlers import Handlers
 from control.registry.custom.kinds import kinds_of
@@ -329,6 +330,17 @@ async def test_the_refusal_of_recreate_names_the_patch_that_allows_it(cluster: P
     await cluster.patch(json.loads(cause.message.partition("'--patch=")[2].partition("'")[0]), "merge", "kubectl-patch")
     result = await cluster.apply(recreate)
     assert result["spec"]["strategy"] == {"type": "Recreate"}
+
+
+async def test_the_refusal_of_recreate_names_an_apply_that_allows_it_and_a_rollback(cluster: Patcher) -> None:
+    recreate = with_(DEPLOYMENT, strategy={"type": "Recreate"})
+    await cluster.apply(DEPLOYMENT)
+    with pytest.raises(ApiError) as refused:
+        await cluster.apply(recreate)
+    advised = yaml.safe_load(refused.value.message.partition("apply the strategy ")[2].partition(", and then")[0])
+    await cluster.apply(with_(DEPLOYMENT, strategy=advised))
+    assert (await cluster.apply(recreate))["spec"]["strategy"] == {"type": "Recreate"}
+    assert (await cluster.apply(DEPLOYMENT))["spec"]["strategy"]["type"] == "RollingUpdate"
 
 
 async def test_removing_a_key_from_string_data_warns_that_it_stays(cluster: Patcher) -> None:
