@@ -57,6 +57,7 @@ EXPECTED = (
     r"csinodes .*\.status: |resourceslices .*\.devices: ",  # Kubernetes has changed since 1.34
     r"Steersman sends \[\], and Kubernetes null",  # empty-list-instead-of-null in accepted.toml
     r"daemonsets \.metadata\.annotations\S*: owned only in Kubernetes",  # creator-owns-daemonset-generation there
+    r"statefulsets .*\.rollingUpdate\.maxUnavailable: owned only in Kubernetes",  # statefulset-max-unavailable-default there
 )
 
 
