@@ -24,7 +24,7 @@ from steersman.errors import bad_request
 ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector acts on
 PROPAGATION: Final = {"Orphan": (ORPHAN,), "Foreground": (FOREGROUND,), "Background": ()}
 ORPHAN_WARNING: Final = (
-    "child pods are preserved by default when {plural} are deleted; set propagationPolicy=Background to remove them or set "
+    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set "
     "propagationPolicy=Orphan to suppress this warning"
 )
 GRACE_MAX_S: Final = (
@@ -102,8 +102,8 @@ def _set_propagation(resource: Resource, meta: Document, propagation: str) -> st
     warning = ""
     if not propagation and {ORPHAN, FOREGROUND}.isdisjoint(finalizers):
         propagation = resource.propagation
-        if propagation == "Orphan":
-            warning = ORPHAN_WARNING.format(plural=resource.plural)
+        if resource.qualified == "jobs.batch":
+            warning = ORPHAN_WARNING
     if not propagation:
         return ""
     others = [name for name in finalizers if name not in (ORPHAN, FOREGROUND)]

@@ -128,7 +128,8 @@ class Resource:
 
     Attributes:
         default: sets defaults in place. Used for create, update and patch.
-        prepare_for_create: resets the fields that clients may not set, other than metadata and status.
+        prepare_for_create: resets the fields that clients may not set, other than metadata and status. It may
+            return warnings about what it changed.
         prepare_for_update: copies fields that an update may omit, or may not change, from the old object.
         record_change: sets transition times in the new object, given the old object and the time (RFC 3339).
         validate: validates a whole object. Its structure and metadata have already been checked.
@@ -158,7 +159,7 @@ class Resource:
     subresources: tuple[str, ...] = ()
     name_format: Format = formats.dns_subdomain
     default: Callable[[Document], None] = _no_change
-    prepare_for_create: Callable[[Document], None] = _no_change
+    prepare_for_create: Callable[[Document], list[str] | None] = _no_change
     prepare_for_update: Callable[[Document, Document], None] = _no_update
     record_change: Callable[[Document, Document, str], None] = _no_record
     validate: Callable[[Document, ErrorList], None] = _all_valid

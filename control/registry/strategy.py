@@ -47,7 +47,7 @@ def prepare_create(resource: Resource, document: Document, context: Context) -> 
         document["status"] = {**resource.empty_status(), **(status or {})}
     if resource.has_generation:
         meta["generation"] = 1
-    resource.prepare_for_create(document)
+    warnings += resource.prepare_for_create(document) or ()
     errors = ErrorList(stops=True)
     with suppress(TooManyErrors):
         _validate_metadata(resource, meta, errors)

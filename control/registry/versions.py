@@ -61,7 +61,7 @@ def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, 
         converted["apiVersion"], converted["kind"] = api_version, overrides.get("kind", hub.kind)
         return converted
 
-    def via_hub(change: Callable[[Document], None]) -> Callable[[Document], None]:
+    def via_hub(change: Callable[[Document], object]) -> Callable[[Document], None]:
         def apply_change(document: Document) -> None:
             stored = as_hub(copy(document))
             change(stored)

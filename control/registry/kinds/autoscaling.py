@@ -107,6 +107,9 @@ def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorLi
         errors.invalid(f"{path}.apiVersion", version, f"unexpected GroupVersion string: {version}")
     elif not core and not version.partition("/")[1]:
         errors.invalid(f"{path}.apiVersion", version, "apiVersion must specify API group")
+    elif not core and version.startswith("/"):
+        with errors.stricter():
+            errors.invalid(f"{path}.apiVersion", version, "apiVersion must specify API group")
 
 
 def _validate_metric(metric: Mapping[str, Any], path: str, errors: ErrorList) -> None:

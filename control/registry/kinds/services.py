@@ -96,7 +96,7 @@ def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
         return
     if old_spec["type"] != "ExternalName":
         for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
-            if not spec.get(name) and old_spec.get(name):
+            if name not in spec and old_spec.get(name):
                 spec[name] = old_spec[name]
         if spec.get("clusterIP") != old_spec.get("clusterIP") and spec.get("clusterIPs") == old_spec.get("clusterIPs"):
             spec["clusterIPs"] = [spec["clusterIP"]]  # the client knows only clusterIP
@@ -235,7 +235,7 @@ def _validate_addresses(spec: Mapping[str, Any], errors: ErrorList) -> None:
         errors.invalid("spec.clusterIPs", addresses, "must be empty when `clusterIP` is not specified")
     elif address and addresses[0] != address:
         errors.invalid("spec.clusterIPs", addresses, "first value must match `clusterIP`")
-    if spec.get("ipFamilyPolicy"):
+    if "ipFamilyPolicy" in spec:
         errors.one_of("spec.ipFamilyPolicy", spec["ipFamilyPolicy"], FAMILY_POLICIES)
     families = spec.get("ipFamilies", [])
     for index, family in enumerate(families):

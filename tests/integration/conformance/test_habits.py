@@ -81,7 +81,7 @@ async def test_a_kind_has_the_habits_of_all(api: Api, namespace: str, version: s
     await api.ask("PUT", f"{path}/{name}", made, 422 if plural in REVISION_NEEDED else 200)
     answer = await api.rest.ask("DELETE", f"{path}/{name}")
     assert ("orphan" in answer.json["metadata"]["finalizers"]) == (plural in ORPHANING)
-    assert ("child pods are preserved" in answer.headers.get("Warning", "")) == (plural in ORPHANING)
+    assert ("child pods are preserved" in answer.headers.get("Warning", "")) == (plural == "jobs")
     response = await api.delete(f"{path}/{name}", {"propagationPolicy": "Foreground"})
     assert ("foregroundDeletion" in response["metadata"]["finalizers"]) == (plural != "namespaces"), (
         "a terminating namespace ignores further deletions"

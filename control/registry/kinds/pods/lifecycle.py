@@ -18,6 +18,7 @@ from steersman_common.podresources import from_spec, qos_class
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
 MIRROR = "kubernetes.io/config.mirror"  # the annotation of a pod that mirrors a static pod
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # annotation prefix, followed by a container's name
+APPARMOR_ADVICE = 'deprecated since v1.30; use the "appArmorProfile" field instead'
 
 
 def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
@@ -37,15 +38,21 @@ def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
     return status
 
 
-def prepare(document: dict[str, Any]) -> None:
-    """Merge label keys into selectors and convert AppArmor annotations, as Kubernetes does on create."""
+def prepare(document: dict[str, Any]) -> list[str]:
+    """Merge label keys into selectors and convert AppArmor annotations, as Kubernetes does; return the warnings."""
     spec = document["spec"]
     labels = document["metadata"].get("labels", {})
     if "affinity" in spec or "topologySpreadConstraints" in spec:
         for term in _pod_selector_terms(spec):
             _merge_label_keys(term, labels)
-    if any(name.startswith(APPARMOR) for name in document["metadata"].get("annotations", ())):
-        _apply_apparmor_annotations(spec, document["metadata"]["annotations"])
+    annotations, warnings = document["metadata"].get("annotations", {}), []
+    if spec.get("os", {}).get("name") == "windows":
+        return []
+    for container, key in apparmor_annotations(spec, annotations):
+        if profile := _apparmor_profile(annotations[key]):
+            container["securityContext"] = {**container.get("securityContext", {}), "appArmorProfile": profile}
+        warnings.append(f"metadata.annotations[{key}]: {APPARMOR_ADVICE}")
+    return warnings
 
 
 def _pod_selector_terms(spec: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
@@ -67,17 +74,20 @@ def _merge_label_keys(term: dict[str, Any], labels: Mapping[str, str]) -> None:
             expressions += ({"key": key, "operator": operator, "values": [labels[key]]} for key in keys)
 
 
-def _apply_apparmor_annotations(spec: dict[str, Any], annotations: Mapping[str, str]) -> None:
-    """Copy AppArmor profiles from the legacy annotations to the containers' security contexts."""
-    if spec.get("os", {}).get("name") == "windows":
+def apparmor_annotations(
+    spec: Mapping[str, Any], annotations: Mapping[str, str]
+) -> Iterator[tuple[dict[str, Any], str]]:
+    """Yield each container whose AppArmor profile comes only from a legacy annotation, with the annotation's key."""
+    if not any(key.startswith(APPARMOR) for key in annotations):
         return
     pod_profile = spec.get("securityContext", {}).get("appArmorProfile")
     for kind in CONTAINER_LISTS:
         for container in spec.get(kind, ()):
-            profile = _apparmor_profile(annotations.get(APPARMOR + container.get("name", ""), ""))
-            context = container.get("securityContext", {})
-            if profile and profile != pod_profile and "appArmorProfile" not in context:
-                container["securityContext"] = {**context, "appArmorProfile": profile}
+            key = APPARMOR + container.get("name", "")
+            if key not in annotations or "appArmorProfile" in container.get("securityContext", {}):
+                continue
+            if pod_profile is None or pod_profile != _apparmor_profile(annotations[key]):
+                yield container, key
 
 
 def _apparmor_profile(annotation: str) -> dict[str, str] | None:

@@ -13,6 +13,7 @@ from control.registry import formats
 from control.registry.documents import value_at
 from control.registry.fielderrors import REFUSED_BY_KUBERNETES, ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
+from control.registry.kinds.pods.lifecycle import APPARMOR_ADVICE, apparmor_annotations
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 from steersman.document import Document
@@ -171,6 +172,9 @@ def _pod_warnings(metadata: Part, spec: Part, path: str) -> Iterator[str]:
     yield from fractional_bytes({"overhead": spec.get("overhead", {})}, spec_path)
     if annotations:
         yield from _seccomp(spec, annotations, at(path, "metadata.annotations"))
+    if annotations and path:  # a pod gets this warning when its annotations are converted
+        for _, key in apparmor_annotations(spec, annotations):
+            yield f"{keyed(f'{path}.metadata.annotations', key)}: {APPARMOR_ADVICE}"
     for container, container_path in _containers(spec, spec_path):
         yield from fractional_bytes(container.get("resources", {}), f"{container_path}.resources")
         yield from _environment(container.get("env", ()), f"{container_path}.env")

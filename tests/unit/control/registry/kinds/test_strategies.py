@@ -88,6 +88,8 @@ INVALID = [
     ),
     (patched(STATEFUL_SET, {"metadata": {"name": "a.b"}}), "metadata.name"),
     (patched(with_spec(JOB, completionMode="Indexed", completions=1), {"metadata": {"name": "a.b"}}), "metadata.name"),
+    (with_spec(SERVICE, ipFamilyPolicy=""), "spec.ipFamilyPolicy"),
+    (with_spec(AUTOSCALER, scaleTargetRef={"apiVersion": "/v1"}), "spec.scaleTargetRef.apiVersion"),
     (with_spec(JOB, managedBy=""), "spec.managedBy"),
     (
         with_spec(JOB, completionMode="Indexed", completions=1, successPolicy={"rules": [{"succeededCount": 2}]}),
@@ -169,6 +171,8 @@ WARNINGS = [
     (SLICE | {"addressType": "FQDN", "endpoints": []}, "FQDN endpoints are deprecated"),
     (with_spec(CLAIM, volumeMode=""), REFUSED_BY_KUBERNETES),
     (with_spec(VOLUME, volumeAttributesClassName=""), REFUSED_BY_KUBERNETES),
+    (patched(POD, annotations(APPARMOR, "unconfined")), "deprecated since v1.30"),
+    (with_spec(DEPLOYMENT, template=annotations(APPARMOR, "unconfined")), "deprecated since v1.30"),
     (with_spec(NODE, externalID="a"), "spec.externalID: this field is deprecated"),
 ]
 
