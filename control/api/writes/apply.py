@@ -22,10 +22,12 @@ from control.registry import Resource, codec, managedfields
 from control.registry.custom.kinds import CustomKind
 from control.registry.custom.nulls import NullField, invalid_nulls
 from control.registry.documents import is_same_json
+from control.registry.fielderrors import REFUSED_BY_KUBERNETES
 from control.registry.managedfields import Entry, lastapplied
 from control.registry.metadata import is_same_but_owners
 from control.registry.strategy import STALE
 from control.store.interface import KeyValue
+from steersman._mergepatch import without_null_fields
 from steersman.document import Document
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
@@ -41,6 +43,8 @@ class _Configuration(NamedTuple):
 
 class Applying(Change):
     """The base class of writes that apply a configuration to an object that may be absent."""
+
+    null_means_unset = False
 
     async def applied(
         self,
@@ -74,6 +78,7 @@ class Applying(Change):
             subresource,
             self._managed_fields.manager,
             self._mode,
+            self.null_means_unset,
             self._context.registry.generation,
         )
         if inputs in self._context.unchanged_applies:
@@ -96,7 +101,10 @@ class Applying(Change):
         """Parse and check a request's body. Raises ApiError 400."""
         sent, warnings = codec.parse(body, self._mode)
         warnings += _check(schema_of or resource, sent, namespace, name)
-        return _Configuration(sent, _with_identity(resource, sent, namespace, name), warnings)
+        document = _with_identity(resource, sent, namespace, name)
+        if self.null_means_unset and b"null" in body:
+            document = _without_nulls(resource, document, warnings)
+        return _Configuration(sent, document, warnings)
 
     async def _merge(
         self, resource: Resource, live: Document, config: _Configuration, subresource: str, *, force: bool
@@ -161,7 +169,13 @@ class Applying(Change):
 
 
 class ServerSideApply(Applying):
-    """Apply a manifest that names its own kind."""
+    """Apply a manifest that names its own kind. This is the call of the SDK and `steer`, and not part of the REST API.
+
+    Python programs write None for a field that they do not set, and released versions read it that way. Kubernetes'
+    meaning of null would take the field from its other managers, and reset it.
+    """
+
+    null_means_unset = True
 
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
@@ -185,6 +199,20 @@ class ServerSideApply(Applying):
     async def plan(self) -> Plan:
         resource, namespace, name = self._target()
         return await self.applied(resource, namespace, name, self._request.object.json, force=self._request.force)
+
+
+def _without_nulls(resource: Resource, config: Document, warnings: list[str]) -> Document:
+    """Return a configuration without its null fields, except those that a custom kind allows. Adds to `warnings`."""
+    if not isinstance(resource, CustomKind):
+        stripped: Document = without_null_fields(config)
+        return stripped
+    config = codec.copy(config)
+    nulls = invalid_nulls(resource.tree, config)
+    for null in nulls:
+        del null.parent[null.name]
+    if nulls:
+        warnings.append(f"{nulls[0].path}: null was dropped. {REFUSED_BY_KUBERNETES}")
+    return config
 
 
 def _check(resource: Resource, config: Document, namespace: str, name: str) -> list[str]:

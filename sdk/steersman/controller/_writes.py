@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from steersman._mergepatch import without_null_fields
 from steersman._reconciliation.intents import Apply, Create, Delete, Patch
 from steersman.controller._drift import contains, fields_of, overlaps
 from steersman.controller._watches import Stored
@@ -101,9 +100,6 @@ def apply(desired: Document, current: Stored | None, manager: str) -> Create | P
     if any(entry["operation"] == "Update" for entry in own):
         applied = own[0] | {"operation": "Apply", "fieldsV1": _without_defaulted_structs(fields_of(own))}
         return patch(current, {"metadata": {"managedFields": [applied, *others]}})
-    if _is_built_in(desired["apiVersion"]):
-        # None means "unset" here, but a forced apply of null would reset another manager's value.
-        desired = without_null_fields(desired)
     return Apply(desired, current.namespace, current.uid, current.metadata.resource_version)
 
 
@@ -123,11 +119,6 @@ def conflicts(changes: Any, original: Any, current: Any) -> bool:
         original, current = original or {}, current or {}
         return any(conflicts(value, original.get(field), current.get(field)) for field, value in changes.items())
     return bool(original != current)
-
-
-def _is_built_in(api_version: str) -> bool:
-    group = api_version.rpartition("/")[0]
-    return "." not in group or group.endswith(".k8s.io")
 
 
 def _without_defaulted_structs(fields: Document) -> Document:

@@ -369,3 +369,20 @@ async def test_the_conflict_over_aggregated_rules_names_the_fix(cluster: Patcher
     await cluster.patch({"rules": [RULE]}, "merge", "aggregator", "ClusterRole", "x")
     with pytest.raises(ApiError, match=r"(?s)conflict with .*\.rules.*Remove `rules` from the manifest"):
         await cluster.apply(role)
+
+
+# --- the call Apply, which the SDK and steer use ---
+
+
+async def test_none_from_the_sdk_leaves_the_value_of_another_manager(cluster: Patcher) -> None:
+    await cluster.apply(with_(DEPLOYMENT, replicas=3), "autoscaler")
+    unset = DEPLOYMENT | {"spec": DEPLOYMENT["spec"] | {"replicas": None}}
+    await cluster.api.client.apply(unset, server_side=True, force=True)
+    assert (await cluster.api.client.get("deployments", "web"))["spec"]["replicas"] == 3
+
+
+async def test_none_from_the_sdk_is_dropped_from_a_custom_resource_with_a_warning(cluster: Patcher) -> None:
+    define_widgets(cluster, size=STRING, colour=STRING | {"nullable": True})
+    (result,) = await cluster.api.client_of(cluster.api.admin).apply(widget(size=None, colour=None), server_side=True)
+    assert json.loads(result.object.json)["spec"] == {"colour": None}
+    assert result.warnings == ("spec.size: null was dropped. Steersman accepts this, but Kubernetes refuses it",)
