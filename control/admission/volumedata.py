@@ -93,12 +93,13 @@ def _path_problem(new: Mapping[str, Any], view: View) -> str:
         if other and is_original and is_deletion and _is_lost(other, view):
             return f"{path} on {node} is the last copy of {other_name}, whose moved data is missing: adopt it"
     # Trashed data looks orphaned to a user who may not list the trash, or on a second node that sees the same disk.
-    for trashed in _trash(view) if local.ADOPTED in annotations_of(new) else ():
-        # Under another name, another node's outdated copy may be adopted.
-        is_same = trashed.name == name or trashed.spec.node == node
-        if trashed.path == path and is_same and trashed.state != trash.RESTORING:
-            command = shell_command("steer volume restore {}", trashed.name)
-            return f"{path} is not orphaned, but in the trash. To get the data back, run `{command}`"
+    if local.ADOPTED in annotations_of(new):
+        for trashed in _trash(view):
+            # Under another name, another node's outdated copy may be adopted.
+            is_same = trashed.name == name or trashed.spec.node == node
+            if trashed.path == path and is_same and trashed.state != trash.RESTORING:
+                command = shell_command("steer volume restore {}", trashed.name)
+                return f"{path} is not orphaned, but in the trash. To get the data back, run `{command}`"
     return ""
 
 

@@ -119,11 +119,12 @@ class Definitions:
             self._definitions[name] = {"description": "A fixed-point number, such as 100m or 2Gi.", **self._quantity()}
         else:
             self._definitions[name] = self._clean(self._published.raw(name))
-            for key, field_schema in self._definitions[name].get("properties", {}).items() if self.v3 else ():
-                if values := enums.enum_values().get((name, key)):
-                    field_schema["enum"] = list(values)
-                if (name, key) in LIST_KEY_DEFAULTS:
-                    field_schema["default"] = LIST_KEY_DEFAULTS[name, key]
+            if self.v3:
+                for key, field_schema in self._definitions[name].get("properties", {}).items():
+                    if values := enums.enum_values().get((name, key)):
+                        field_schema["enum"] = list(values)
+                    if (name, key) in LIST_KEY_DEFAULTS:
+                        field_schema["default"] = LIST_KEY_DEFAULTS[name, key]
 
     def _int_or_string(self) -> Document:
         converted: Document = {

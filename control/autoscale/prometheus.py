@@ -219,22 +219,23 @@ def _substitute(query: str, namespace: str, names: str, labels: Selector | None)
 def matchers(labels: Selector | None) -> str:
     """Convert a selector to PromQL matchers, each after a comma. Raise UnusableMetricError if that is impossible."""
     terms = []
-    for requirement in labels.requirements if labels is not None else ():
-        name = requirement.key
-        if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*", name):
-            raise UnusableMetricError(f"the selector key {name!r} is not a valid Prometheus label name")
-        values = "|".join(re.escape(value) for value in sorted(requirement.values))
-        match requirement.operator:
-            case "=" | "in":
-                terms.append(f',{name}=~"{_quoted(values)}"')
-            case "!=" | "notin":
-                terms.append(f',{name}!~"{_quoted(values)}"')
-            case "exists":
-                terms.append(f',{name}!=""')
-            case "!":
-                terms.append(f',{name}=""')
-            case other:
-                raise UnusableMetricError(f"the selector's operator {other!r} cannot be used with Prometheus")
+    if labels is not None:
+        for requirement in labels.requirements:
+            name = requirement.key
+            if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*", name):
+                raise UnusableMetricError(f"the selector key {name!r} is not a valid Prometheus label name")
+            values = "|".join(re.escape(value) for value in sorted(requirement.values))
+            match requirement.operator:
+                case "=" | "in":
+                    terms.append(f',{name}=~"{_quoted(values)}"')
+                case "!=" | "notin":
+                    terms.append(f',{name}!~"{_quoted(values)}"')
+                case "exists":
+                    terms.append(f',{name}!=""')
+                case "!":
+                    terms.append(f',{name}=""')
+                case other:
+                    raise UnusableMetricError(f"the selector's operator {other!r} cannot be used with Prometheus")
     return "".join(terms)
 
 

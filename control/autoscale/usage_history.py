@@ -98,10 +98,11 @@ class UsageHistory:
     def totals(self, key: Key) -> list[UsageSample]:
         """Return the usage of a whole pod or node: one sample a minute, oldest first."""
         totals: dict[int, UsageSample] = {}
-        for series in self._records[key].series.values() if key in self._records else ():
-            for at, cpu_nano, memory_bytes in series:
-                total = totals.get(at, UsageSample(at, 0, 0))
-                totals[at] = UsageSample(at, total.cpu_nano + cpu_nano, total.memory_bytes + memory_bytes)
+        if key in self._records:
+            for series in self._records[key].series.values():
+                for at, cpu_nano, memory_bytes in series:
+                    total = totals.get(at, UsageSample(at, 0, 0))
+                    totals[at] = UsageSample(at, total.cpu_nano + cpu_nano, total.memory_bytes + memory_bytes)
         return list({at // 60: totals[at] for at in sorted(totals)}.values())[-60:]
 
     def pods_of(self, namespace: str, uid: str) -> list[Record]:

@@ -501,8 +501,9 @@ class Create(Change):
     async def _created_by_earlier_attempt(self, resource: Resource) -> KeyValue | None:
         """Return the object that an earlier attempt of this request created under a generated name."""
         index = await self._context.indexed(resource)
-        for key in index.lookup(resource.prefix, "uid", self._caller.request_id) if index is not None else ():
-            return await self._context.store.get(key)
+        if index is not None:
+            for key in index.lookup(resource.prefix, "uid", self._caller.request_id):
+                return await self._context.store.get(key)
         return None
 
 

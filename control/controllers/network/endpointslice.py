@@ -399,9 +399,10 @@ class EndpointSliceController(Controller[NamespacedName, View]):
         def node_changed(old: Node | None, new: Node | None) -> None:
             zones = [version.metadata.labels.get(ZONE_LABEL) if version is not None else None for version in (old, new)]
             zone_changed, cpus_changed = zones[0] != zones[1], _allocatable_cpus(old) != _allocatable_cpus(new)
-            for service in self._services.list() if zone_changed or cpus_changed else ():
-                if zone_changed or topologyhints.wants_hints(service.metadata.annotations):
-                    enqueue((service.namespace, service.name), self._nodes.change_revision)
+            if zone_changed or cpus_changed:
+                for service in self._services.list():
+                    if zone_changed or topologyhints.wants_hints(service.metadata.annotations):
+                        enqueue((service.namespace, service.name), self._nodes.change_revision)
 
         enqueue_changed(self._services, enqueue)
         self._pods.subscribe(pod_changed)

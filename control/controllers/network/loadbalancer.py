@@ -101,9 +101,10 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
         if is_new := {entry.ip: entry.ports for entry in entries} != {entry.ip: entry.ports for entry in before}:
             patch = _replacement(service, entries, view.pool) if outdated else _status_patch(service, entries)
             plan.add(patch, f"assign {', '.join(chosen) or 'no address'} to {service.key}")
-        for problem in problems if outdated or is_new or service.key in view.changed else ():
-            text = f'Failed to allocate IP for "{service.key}": {problem}'
-            plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
+        if outdated or is_new or service.key in view.changed:
+            for problem in problems:
+                text = f'Failed to allocate IP for "{service.key}": {problem}'
+                plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
     return plan.result()
 
 
@@ -122,11 +123,14 @@ def _assign(service: Service, view: View, allocations: Allocations, plan: Plan) 
     if service.deleting:
         return assigned, []
     # An edit can break the other rules for sharing. The address stays, so that Services can be edited one by one.
-    for address in assigned if service.key in view.changed and not problems else ():
-        if conflict := allocations.conflict(address, service):
-            plan.add(
-                RecordEvent(reference(service), WARNING, "SharingConflict", f"traffic may be lost, because {conflict}")
-            )
+    if service.key in view.changed and not problems:
+        for address in assigned:
+            if conflict := allocations.conflict(address, service):
+                plan.add(
+                    RecordEvent(
+                        reference(service), WARNING, "SharingConflict", f"traffic may be lost, because {conflict}"
+                    )
+                )
     families, chosen = _families(service, view.pool), []
     for family in families:
         pool = view.pool.of(family)
@@ -205,11 +209,12 @@ def _warn_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
 def _shared(service: Service, pool: AddressPool, allocations: Allocations, plan: Plan) -> str:
     """Return the address of a Service with the same sharing key, or "". A conflict is reported as an event."""
     key, conflict = sharing_key(service.metadata.annotations), ""
-    for address, users in allocations.by_address.items() if key else ():
-        if address in pool and any(sharing_key(user.metadata.annotations) == key for user in users.values()):
-            conflict = allocations.conflict(address, service)
-            if not conflict:
-                return address
+    if key:
+        for address, users in allocations.by_address.items():
+            if address in pool and any(sharing_key(user.metadata.annotations) == key for user in users.values()):
+                conflict = allocations.conflict(address, service)
+                if not conflict:
+                    return address
     if conflict:
         plan.add(
             RecordEvent(reference(service), WARNING, "AddressNotShared", f"allow-shared-ip has no effect: {conflict}")

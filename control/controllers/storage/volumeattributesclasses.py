@@ -57,7 +57,9 @@ class VolumeAttributesClassController(Controller[NamespacedName, View]):
 
     def watch(self, enqueue: Enqueue) -> None:
         def user_changed(old: PersistentVolumeClaim | PersistentVolume | None, _new: object) -> None:
-            for name in set(_class_names(old)) if old is not None else ():
+            if old is None:
+                return
+            for name in set(_class_names(old)):
                 enqueue(("", name), max(self._claims.change_revision, self._volumes.change_revision))
 
         enqueue_changed(self._classes, enqueue)

@@ -128,8 +128,9 @@ def node_of(pod: Pod) -> str:
         return pod.spec.node_name
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
-    for term in required.node_selector_terms if required is not None else ():
-        for requirement in term.match_fields:
-            if requirement.key == "metadata.name" and requirement.operator == "In" and len(requirement.values) == 1:
-                return requirement.values[0]
+    if required is not None:
+        for term in required.node_selector_terms:
+            for requirement in term.match_fields:
+                if requirement.key == "metadata.name" and requirement.operator == "In" and len(requirement.values) == 1:
+                    return requirement.values[0]
     return ""

@@ -200,7 +200,9 @@ class StructuralSchema:
 
     def fill_members(self, parent: Any, keys: Iterable[Any], applied: _AppliedDefaults) -> None:
         """Set defaults in the items of a list or map. `self` is the items' schema."""
-        for key in keys if self.has_defaults else ():
+        if not self.has_defaults:
+            return
+        for key in keys:
             if parent[key] is None and "default" in self.raw and not self.nullable:
                 applied.put(parent, key, self.encoded_default)
             self.fill_below(parent[key], applied)

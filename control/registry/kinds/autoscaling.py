@@ -460,11 +460,12 @@ def _parsed(text: str) -> Any:
 
 def _metrics_from_v1(metrics: Any, *, is_status: bool) -> list[Document]:
     converted = []
-    for metric in metrics if isinstance(metrics, list) else ():
-        if is_status and metric == {"type": ""}:  # the metric could not be measured
-            converted.append(metric)
-        elif isinstance(metric, dict) and isinstance(metric.get(METRICS.get(str(metric.get("type")), "")), dict):
-            converted.append(_metric_from_v1(metric, is_status=is_status))
+    if isinstance(metrics, list):
+        for metric in metrics:
+            if is_status and metric == {"type": ""}:  # the metric could not be measured
+                converted.append(metric)
+            elif isinstance(metric, dict) and isinstance(metric.get(METRICS.get(str(metric.get("type")), "")), dict):
+                converted.append(_metric_from_v1(metric, is_status=is_status))
     return converted
 
 

@@ -100,9 +100,10 @@ def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
                 spec[name] = old_spec[name]
         if spec.get("clusterIP") != old_spec.get("clusterIP") and spec.get("clusterIPs") == old_spec.get("clusterIPs"):
             spec["clusterIPs"] = [spec["clusterIP"]]  # the client knows only clusterIP
-        for name in ("clusterIPs", "ipFamilies") if spec.get("ipFamilyPolicy") == "SingleStack" else ():
-            if spec.get(name) and spec[name] == old_spec.get(name):  # SingleStack releases the second family
-                spec[name] = spec[name][:1]
+        if spec.get("ipFamilyPolicy") == "SingleStack":
+            for name in ("clusterIPs", "ipFamilies"):
+                if spec.get(name) and spec[name] == old_spec.get(name):  # SingleStack releases the second family
+                    spec[name] = spec[name][:1]
     if spec["type"] in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
         _keep_node_ports(spec.get("ports", ()), old_spec.get("ports", ()))
     if has_health_check(spec) and old_spec.get("healthCheckNodePort") and not spec.get("healthCheckNodePort"):

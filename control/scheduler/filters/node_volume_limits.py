@@ -55,9 +55,10 @@ def _limits(nodes: NodeTable, drivers: set[str]) -> dict[tuple[int, str], int]:
     limits = {}
     for csi_node in nodes.volumes.csi_nodes():
         row = nodes.rows.get(csi_node.name)
-        for driver in csi_node.spec.drivers if row is not None else ():
+        if row is None:
+            continue
+        for driver in csi_node.spec.drivers:
             if driver.name in drivers and driver.allocatable is not None and driver.allocatable.count is not None:
-                assert row is not None
                 limits[row, driver.name] = driver.allocatable.count
     return limits
 

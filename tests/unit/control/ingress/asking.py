@@ -64,12 +64,13 @@ def choose(
     table: Mapping[str, Iterable[Route]], host: str, path: str, method: str, headers: Mapping[str, str]
 ) -> Route | None:
     domain = next((name for name in rules.covering(host) if name in table), None)
-    for route in table[domain] if domain else ():
-        match = route.match
-        path_alone = path.partition("?")[0]
-        fits = matches_path(match.path, path_alone) and match.method in ("", method)
-        if fits and all(matches(one, headers.get(one.name)) != one.inverted for one in match.headers):
-            return route
+    if domain:
+        for route in table[domain]:
+            match = route.match
+            path_alone = path.partition("?")[0]
+            fits = matches_path(match.path, path_alone) and match.method in ("", method)
+            if fits and all(matches(one, headers.get(one.name)) != one.inverted for one in match.headers):
+                return route
     return None
 
 

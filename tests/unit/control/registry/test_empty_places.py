@@ -22,8 +22,9 @@ def hollow(schema: Schema, depth: int, above: tuple[str, ...] = ()) -> Iterator[
     above = (*above, schema.definition)
     if schema.type == "object":
         yield {}
-        for name, field in schema.fields.items() if depth else ():
-            yield from ({name: value} for value in hollow(field.schema, depth - 1, above))
+        if depth:
+            for name, field in schema.fields.items():
+                yield from ({name: value} for value in hollow(field.schema, depth - 1, above))
     elif schema.item is not None:
         for value in hollow(schema.item, depth, above):
             yield [value] if schema.type == "array" else {"a": value}

@@ -127,7 +127,8 @@ VERSION = message((1, "v1"), (2, 1), (3, 1), (4, message((1, SCHEMA))), (5, mess
 NAMES = message((1, "things"), (4, "Thing"))
 OBJECTS = [
     (
-        *("apiextensions.k8s.io/v1", "CustomResourceDefinition"),
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
         message(
             (1, message((1, "things.example.com"))),
             (2, message((1, "example.com"), (3, NAMES), (4, "Cluster"), (7, VERSION))),
@@ -160,7 +161,8 @@ OBJECTS = [
         },
     ),
     (
-        *("apiregistration.k8s.io/v1", "APIService"),
+        "apiregistration.k8s.io/v1",
+        "APIService",
         message((1, message((1, "v1.a.b"))), (2, message((2, "a.b"), (3, "v1"), (5, b"\x01"), (7, 10), (8, 20)))),
         {
             "metadata": {"name": "v1.a.b"},
@@ -174,7 +176,8 @@ OBJECTS = [
         },
     ),
     (
-        *("flowcontrol.apiserver.k8s.io/v1", "PriorityLevelConfiguration"),
+        "flowcontrol.apiserver.k8s.io/v1",
+        "PriorityLevelConfiguration",
         message((1, message((1, "p"))), (2, message((1, "Limited"), (2, message((1, 0), (4, 7)))))),
         {
             "metadata": {"name": "p"},
@@ -182,22 +185,26 @@ OBJECTS = [
         },
     ),
     (
-        *("storage.k8s.io/v1", "VolumeAttributesClass"),
+        "storage.k8s.io/v1",
+        "VolumeAttributesClass",
         message((1, message((1, "gold"))), (2, "csi.example.com"), (3, message((1, "iops"), (2, "10")))),
         {"metadata": {"name": "gold"}, "driverName": "csi.example.com", "parameters": {"iops": "10"}},
     ),
     (
-        *("resource.k8s.io/v1", "DeviceClass"),
+        "resource.k8s.io/v1",
+        "DeviceClass",
         message((1, message((1, "gpu"))), (2, message((1, message((1, message((1, "true")))))))),
         {"metadata": {"name": "gpu"}, "spec": {"selectors": [{"cel": {"expression": "true"}}]}},
     ),
     (
-        *("coordination.k8s.io/v1", "Lease"),
+        "coordination.k8s.io/v1",
+        "Lease",
         message((1, message((1, "l"), (8, message((1, -30_610_224_000), (2, 0))))), (2, message((2, -1)))),
         {"metadata": {"name": "l", "creationTimestamp": "1000-01-01T00:00:00Z"}, "spec": {"leaseDurationSeconds": -1}},
     ),
     (
-        *("coordination.k8s.io/v1", "Lease"),
+        "coordination.k8s.io/v1",
+        "Lease",
         message((1, message((1, "l"))), (2, message((4, message((1, -30_641_760_000), (2, 5_000)))))),
         {"metadata": {"name": "l"}, "spec": {"renewTime": "0999-01-01T00:00:00.000005Z"}},
     ),
