@@ -143,7 +143,7 @@ def _report(options: Options, outcomes: Iterable[Result]) -> bool:
             file.write(results.encode(result))
     finished = results.read(options.output)
     print(results.report(finished), f"\nThe results are in {options.output}.", sep="\n")
-    return not any(result.failed for result in finished)
+    return results.passed(finished)
 
 
 if __name__ == "__main__":

@@ -58,15 +58,12 @@ class Campaign:
         """Yield each result, and then a later result for each failure, from a run without the load of the others."""
         failures = []
         for result in in_parallel(self._generate, tasks, threads):
-            if result.failed:
+            if unlisted(result.differences):
                 failures.append(result)
             yield result
         if 0 < len(failures) <= MAX_QUIET_RUNS:
             print(f"Running {len(failures)} failed sequences again", flush=True)
-            yield from in_parallel(self._recheck, failures, QUIET_THREADS)
-
-    def _recheck(self, result: Result) -> Result:
-        return self._generate(result) if result.error else self.confirm(result)
+            yield from in_parallel(self.confirm, failures, QUIET_THREADS)
 
     def _generate(self, task: Result) -> Result:
         sequence = areas.generate(task.area, task.seed, self._corpus)
@@ -84,8 +81,9 @@ class Campaign:
     def record(self, recordings: list[recording.Recording], task: Result) -> Result:
         """Add a sequence to the recordings, if Kubernetes answers it reliably and Steersman agrees."""
         kubernetes, steersman = self._clusters.separately()
-        recorded = recording.record(kubernetes, self._corpus, task)
-        if recorded is None:
+        recorded, unrepeated = recording.record(kubernetes, self._corpus, task)
+        if unrepeated:
+            print(f"Kubernetes answers {task.area} {task.seed} in two ways: {unrepeated[0]}")
             return task
         result = recording.verify(steersman, recorded)
         if not result.failed:

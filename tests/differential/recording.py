@@ -15,7 +15,7 @@ import msgspec
 
 from tests.differential import areas
 from tests.differential.engine.client import Response
-from tests.differential.engine.differences import compare
+from tests.differential.engine.differences import Difference, compare
 from tests.differential.engine.documents import Json
 from tests.differential.engine.runner import Clusters, run_sequence
 from tests.differential.engine.steps import Sequence, Step, replay
@@ -33,7 +33,7 @@ SEQUENCES_BY_AREA = {
     "cel": 16,
     "policy": 8,
     "webhook": 16,
-    "conversion": 4,
+    "conversion": 6,
 }
 _TIMED_READS = ("watch", "table")
 _CONTESTED_STATUS = ("/persistentvolumeclaims/$ID/status", "/services/$ID/status")
@@ -62,14 +62,14 @@ def tasks() -> list[Result]:
     return [Result(area, seed) for area, count in SEQUENCES_BY_AREA.items() for seed in range(count)]
 
 
-def record(kubernetes: Clusters, corpus: Corpus, task: Result) -> Recording | None:
-    """Record a sequence. Return None if Kubernetes answers a second run differently."""
+def record(kubernetes: Clusters, corpus: Corpus, task: Result) -> tuple[Recording, list[Difference]]:
+    """Record a sequence. Also return how Kubernetes' second run of it differs."""
     first = _observe(kubernetes, task, areas.generate(task.area, task.seed, corpus))
     second = _observe(kubernetes, task, replay(first.steps))
     for index, observations in enumerate(zip(first.observations, second.observations, strict=True)):
-        if compare(first.steps[: index + 1], *observations):
-            return None
-    return first
+        if differences := compare(first.steps[: index + 1], *observations):
+            return first, differences
+    return first, []
 
 
 def _observe(kubernetes: Clusters, task: Result, sequence: Sequence) -> Recording:

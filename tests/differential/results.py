@@ -13,6 +13,8 @@ from tests.differential.engine import accepted
 from tests.differential.engine.differences import Difference, unlisted
 from tests.differential.engine.steps import Step
 
+MAX_UNREPEATED_SHARE = 0.05  # more means an intermittent fault, or a machine that is too busy
+
 
 @dataclass
 class Result:
@@ -33,7 +35,16 @@ class Result:
 
     @property
     def failed(self) -> bool:
-        return bool(self.error or unlisted(self.differences))
+        has_server_error = any(difference.is_server_error for difference in self.unrepeated)
+        return bool(self.error or unlisted(self.differences) or has_server_error)
+
+
+def passed(results: list[Result]) -> bool:
+    return not any(result.failed for result in results) and not _has_too_many_unrepeated(results)
+
+
+def _has_too_many_unrepeated(results: list[Result]) -> bool:
+    return sum(bool(result.unrepeated) for result in results) > max(1, MAX_UNREPEATED_SHARE * len(results))
 
 
 def encode(result: Result) -> bytes:
@@ -47,7 +58,7 @@ def read(file: Path) -> list[Result]:
 
 
 def report(results: list[Result]) -> str:
-    return "\n".join([*_failures(results), *_accepted_counts(results), *_shares(results)])
+    return "\n".join([*_failures(results), *_unrepeated(results), *_accepted_counts(results), *_shares(results)])
 
 
 def _failures(results: list[Result]) -> Iterator[str]:
@@ -62,6 +73,15 @@ def _failures(results: list[Result]) -> Iterator[str]:
             examples[difference.signature].append(f"{name}, {difference}")
     for lines in sorted(examples.values(), key=len, reverse=True):
         yield f"{len(lines):4} × {lines[0]}"
+
+
+def _unrepeated(results: list[Result]) -> Iterator[str]:
+    for result in results:
+        if result.unrepeated:
+            difference = max(result.unrepeated, key=lambda difference: difference.is_server_error)
+            yield f"Not repeated: {result.area} {result.seed}, {difference}"
+    if _has_too_many_unrepeated(results):
+        yield f"Failed: over {MAX_UNREPEATED_SHARE:.0%} of the sequences differed only sometimes. Use an idle machine."
 
 
 def _accepted_counts(results: list[Result]) -> Iterator[str]:

@@ -8,9 +8,11 @@ from tests.check.parts import ROOT
 from tests.differential.engine import accepted
 from tests.differential.engine.client import Response
 from tests.differential.engine.differences import compare, unlisted
+from tests.differential.engine.observations import Observer
 from tests.differential.engine.runner import Run, run_sequence
 from tests.differential.engine.shrinking import shrink
 from tests.differential.engine.steps import Step, replay
+from tests.differential.results import Result, passed
 
 ROWS = [line for line in (ROOT / "docs/reference/differences.md").read_text().splitlines() if line.startswith("|")]
 DOCUMENTED = [name for name, entry in accepted.entries().items() if entry.category == "documented"]
@@ -77,3 +79,40 @@ def test_shrinking_keeps_only_the_steps_and_fields_that_cause_the_difference() -
     ]
     shrunk = shrink(steps, run(steps).differences[0].signature, run, seconds=3600)
     assert shrunk == [Step("merge", DEPLOYMENT, {"spec": {"cause": 1}}), Step("get", DEPLOYMENT)]
+
+
+def test_accepted_difference_does_not_hide_a_later_one_in_its_field() -> None:
+    def with_subjects(subjects: list | None) -> dict:
+        return {"code": 200, "object": {"subjects": subjects}}
+
+    steps = [Step("merge", DEPLOYMENT), Step("get", DEPLOYMENT)]
+    steersman = Answering(lambda done: with_subjects([] if len(done) == 1 else [{"name": "x"}]))
+    run = run_sequence(replay(steps), Answering(lambda _: with_subjects(None)), steersman)
+    assert [difference.steersman for difference in unlisted(run.differences)] == [[{"name": "x"}]]
+
+
+def test_no_entry_accepts_a_server_error() -> None:
+    steps = [Step("apply", DEPLOYMENT, {"protocol": None})]
+    assert unlisted(compare(steps, STORED, {"code": 500}))
+
+
+def test_true_differs_from_one() -> None:
+    assert compare([Step("get", DEPLOYMENT)], STORED, {"code": 200, "object": {"spec": {"replicas": True}}})
+
+
+def test_server_error_is_not_a_successful_compilation() -> None:
+    step = Step("create", observe="compilation", expressions=["1"])
+    assert Observer().observe(step, Response(500, {}))["code"] == 500
+
+
+def test_server_error_fails_even_if_it_does_not_repeat() -> None:
+    differences = compare([Step("get", DEPLOYMENT)], STORED, {"code": 500})
+    assert Result("apply", 0, unrepeated=differences).failed
+
+
+def test_run_fails_if_many_differences_do_not_repeat() -> None:
+    differences = compare([Step("get", DEPLOYMENT)], STORED, {"code": 404})
+    unsteady = [Result("apply", seed, unrepeated=differences) for seed in range(10)]
+    steady = [Result("patch", seed) for seed in range(190)]
+    assert passed(unsteady + steady)
+    assert not passed(unsteady + steady[:100])

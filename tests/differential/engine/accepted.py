@@ -54,6 +54,8 @@ def entries() -> dict[str, Entry]:
 
 def find(difference: Difference, steps: list[Step]) -> str:
     """Return the name of the first entry that accepts a difference in the last of these steps, or ""."""
+    if difference.is_server_error:
+        return ""
     return next((name for name, entry in entries().items() if entry.matches(difference, steps)), "")
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import base64
 import http.client
 import json
+import select
+import socket
 import ssl
 import tempfile
 import threading
@@ -85,13 +87,14 @@ class Cluster:
                 self._address, context=self._tls, timeout=REQUEST_TIMEOUT_S
             )
         connection = self._connections[thread]
+        if connection.sock is not None and _is_readable(connection.sock):  # the server closed the idle connection
+            connection.close()
         try:
             connection.request(method, target, data, headers)
             return connection.getresponse()
-        except (ConnectionError, ssl.SSLError, http.client.HTTPException):  # the server closed an idle connection
+        except (OSError, http.client.HTTPException):  # never resend: the request may have taken effect
             connection.close()
-            connection.request(method, target, data, headers)
-            return connection.getresponse()
+            raise
 
     def get(self, path: str) -> Response:
         return self.request("GET", path)
@@ -117,6 +120,12 @@ class Cluster:
         self.home.cleanup()
         for connection in self._connections.values():
             connection.close()
+
+
+def _is_readable(connection: socket.socket) -> bool:
+    poller = select.poll()
+    poller.register(connection, select.POLLIN)
+    return bool(poller.poll(0))
 
 
 def _tls_context(base: Path, settings: dict[str, str]) -> ssl.SSLContext:

@@ -40,6 +40,10 @@ class Difference:
     accepted_as: str = ""
 
     @property
+    def is_server_error(self) -> bool:
+        return self.field == ".code" and (self.steersman or 0) >= 500
+
+    @property
     def signature(self) -> str:
         """Describe the difference without the names and values of one example."""
         field = re.sub(r'(\.spec\.jobTemplate)?\.spec\.template|k:\{.*?\}|v:"[^"]*"', "", self.field)
@@ -62,8 +66,6 @@ def unlisted(differences: list[Difference]) -> list[Difference]:
 
 def compare(steps: list[Step], kubernetes: Json, steersman: Json) -> list[Difference]:
     """Compare the observations of the last of these steps."""
-    if kubernetes == steersman:
-        return []
     messages = [" ".join(observation.get("message", "").split())[:600] for observation in (kubernetes, steersman)]
     message = "Kubernetes: {} Steersman: {}".format(*messages) if any(messages) else ""
     if kubernetes.get("code") != steersman.get("code"):
@@ -92,7 +94,7 @@ def _resource(steps: list[Step]) -> str:
 def has_diverged(difference: Difference, step: Step) -> bool:
     """Return whether the clusters now hold different objects, so that further steps would show only the consequences."""
     if difference.field == ".code":
-        both_refused = min(difference.kubernetes, difference.steersman) >= 400
+        both_refused = min(difference.kubernetes or 0, difference.steersman or 0) >= 400
         return not (both_refused or step.is_dry_run or step.is_read)
     if difference.field == ".more":  # only one cluster has a next page
         return True

@@ -9,7 +9,7 @@ import json
 import re
 
 from tests.differential.engine.client import Response
-from tests.differential.engine.documents import Json, walk
+from tests.differential.engine.documents import Json, lookup, walk
 from tests.differential.engine.steps import Step
 
 ALLOCATED_FIELDS = {
@@ -38,7 +38,7 @@ class Observer:
         self._aliases: dict[str, str] = {}
 
     def observe(self, step: Step, response: Response) -> Json:
-        if step.observe == "compilation":
+        if step.observe == "compilation" and response.code in (201, 422):
             refused = refused_expressions(response)
             return {"compiles": {text: index not in refused for index, text in enumerate(step.expressions)}}
         if not response.ok:
@@ -60,7 +60,11 @@ class Observer:
         return head | self._stored_object(response.body, has_status=has_status)
 
     def reviews(self, received: list[tuple[str, Json]]) -> Json:
-        """Observe the AdmissionReviews of a request. Kubernetes repeats a review when it retries a write."""
+        """Observe the AdmissionReviews of a request. Only those of the last attempt count.
+
+        Kubernetes first tries a write on its cached object, which may be outdated.
+        """
+        received = [entry for entry in received if _old_version(entry[1]) == _old_version(received[-1][1])]
         by_webhook: dict[str, list[Json]] = {}
         for name, review in sorted(received, key=lambda entry: entry[0]):
             request = review["request"] | {"uid": "<uid>", "version": review["apiVersion"]}
@@ -103,6 +107,10 @@ class Observer:
         if _TIME_FIELD.search(key) and value[:4] > _LAST_YEAR_IN_MANIFESTS:
             return "<time>"
         return re.sub(r"kube-api-access-\w{5}", "kube-api-access", value)
+
+
+def _old_version(review: Json) -> str:
+    return lookup(review, ["request", "oldObject", "metadata", "resourceVersion"])
 
 
 def refused_expressions(response: Response) -> set[int]:

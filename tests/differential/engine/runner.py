@@ -42,12 +42,17 @@ class Run:
 
     def new_differences(self, kubernetes: Json, steersman: Json) -> list[Difference]:
         """Compare the last step's observations. A difference in stored state is reported only once."""
-        known = {
-            difference.field
-            for difference in self.differences
-            if difference.verb == "settle" or difference.field.startswith((".object", ".owners"))
-        }
-        return [found for found in compare(self.steps, kubernetes, steersman) if found.field not in known]
+        differences = compare(self.steps, kubernetes, steersman)
+        return [found for found in differences if not any(_repeats(found, known) for known in self.differences)]
+
+
+def _repeats(difference: Difference, known: Difference) -> bool:
+    """An accepted difference covers only the same values, so that it cannot hide another one in its field."""
+    is_stored = known.verb == "settle" or known.field.startswith((".object", ".owners"))
+    if not is_stored or difference.field != known.field:
+        return False
+    has_same_values = (difference.kubernetes, difference.steersman) == (known.kubernetes, known.steersman)
+    return has_same_values or not known.accepted_as
 
 
 def run_sequence(sequence: Sequence, kubernetes: Performer, steersman: Performer) -> Run:

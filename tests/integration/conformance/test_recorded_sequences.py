@@ -32,7 +32,7 @@ def steersman(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Clusters]:
 @pytest.mark.parametrize("area", recording.SEQUENCES_BY_AREA)
 def test_responses_equal_those_recorded_from_kubernetes(steersman: Clusters, area: str) -> None:
     recordings = [recorded for recorded in recording.load() if recorded.area == area]
-    assert recordings
+    assert len(recordings) >= recording.SEQUENCES_BY_AREA[area] / 2
     with ThreadPoolExecutor(THREADS) as pool:
         outcomes = list(pool.map(partial(recording.verify, steersman), recordings))
     if any(outcome.failed for outcome in outcomes):
