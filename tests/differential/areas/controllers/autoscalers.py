@@ -35,7 +35,7 @@ def autoscaler(rng: Random) -> Scenario:
             behavior=_behavior(rng),
         ),
     ]
-    return Scenario(setup, changes, [AUTOSCALERS, f"{APPS}/statefulsets", PODS])
+    return Scenario(setup, changes, [AUTOSCALERS, f"{APPS}/statefulsets", f"{APPS}/controllerrevisions", PODS])
 
 
 def _metrics(rng: Random) -> list[Json]:
