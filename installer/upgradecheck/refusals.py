@@ -31,9 +31,9 @@ async def scan(client: AsyncClient, cluster: Cluster) -> None:
     for definition in cluster.all("customresourcedefinitions"):
         with _recording_failure(cluster, f"the objects of {definition['metadata']['name']}"):
             # The storage version can be listed while a conversion webhook is down.
-            resource = min(kinds_of(definition), key=lambda kind: kind.hub is not None, default=None)
-            if resource is not None:
-                await _scan_kind(client, cluster, resource)
+            version = min(kinds_of(definition), key=lambda kind: kind.hub is not None, default=None)
+            if version is not None:
+                await _scan_kind(client, cluster, version)
 
 
 def refused_objects(cluster: Cluster) -> Iterator[Affected]:
