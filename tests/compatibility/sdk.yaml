@@ -597,6 +597,7 @@ steersman.localvolumes.DIRECTORY: value
 steersman.localvolumes.DISK_FULL: value
 steersman.localvolumes.FINALIZER: value
 steersman.localvolumes.IMAGE: value
+steersman.localvolumes.JOURNAL: value
 steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
 steersman.localvolumes.LAYOUT: value
 steersman.localvolumes.LOSS_ACCEPTED: value
@@ -615,6 +616,7 @@ steersman.localvolumes.SHARED_PATH: value
 steersman.localvolumes.SIZE: value
 steersman.localvolumes.WATCHED: value
 steersman.localvolumes.is_local: (volume)
+steersman.localvolumes.journal_name: (volume)
 steersman.localvolumes.missing_message: '(volume, path)'
 steersman.localvolumes.moving_message: (volume)
 steersman.localvolumes.name_on_node: (volume)
