@@ -203,6 +203,8 @@ def test_a_failed_volume_is_repaired_only_after_the_disk_has_space_again(
     with pytest.raises(OSError, match="is full"):
         disk.plugin.set_up(failed_volume.use)
     failed_volume.hog.unlink()
+    with pytest.raises(diskimage.InUseError):  # it has unmounted the volume, but a file is still open
+        disk.plugin.set_up(failed_volume.use)
     failed_volume.open_file.close()
     wait_until_released(failed_volume)
     assert (disk.plugin.set_up(failed_volume.use) / "row").read_text() == "kept"
