@@ -5,6 +5,7 @@ Every kind supports metadata.name and metadata.namespace. `Resource.selectable` 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -32,6 +33,9 @@ _EXTENSIONS: Final = frozenset(
         ("volumeattachments.storage.k8s.io", "spec.nodeName"),
     )
 )
+# A term as Kubernetes needs it: no spaces around the field or the value, and a backslash before special characters.
+_STRICT_TERM: Final = r"[^\s,=!\\]++(?:!=|==|=)(?!\s)(?:\\[\\,=]|[^\\,=])*+(?<!\s)"
+_STRICT_SELECTOR: Final = re.compile(rf"(?:,|{_STRICT_TERM}(?![^,]))*+")
 _FALLBACK_FIELDS: Final[Mapping[tuple[str, str], str]] = {  # read when the value is empty
     ("Event", "source"): "reportingComponent",
 }
@@ -56,18 +60,23 @@ def parse(resource: Resource, text: str) -> Selector:
         if requirement.key not in supported:
             raise bad_request(
                 f"field label not supported: {requirement.key}: {resource.plural} can be selected by {', '.join(supported)}"
-                + (", without spaces" if " " in requirement.key else "")
             )
     return Selector(requirements)
 
 
-def warnings(resource: Resource, selector: Selector) -> list[str]:
-    """Return a warning for each field of a selector that Kubernetes would refuse."""
-    return [
+def warnings(resource: Resource, text: str) -> list[str]:
+    """Return a warning for each part of a valid field selector that Kubernetes would refuse or read differently."""
+    messages = [
         f"Kubernetes cannot select {resource.plural} by {requirement.key}, and refuses this field selector"
-        for requirement in selector.requirements
+        for requirement in parse_fields(text).requirements
         if (resource.qualified, requirement.key) in _EXTENSIONS
     ]
+    if not _STRICT_SELECTOR.fullmatch(text):
+        messages.append(
+            "Kubernetes refuses or misreads this field selector: remove the spaces around its fields and values, "
+            "and put a backslash before each = and backslash in a value"
+        )
+    return messages
 
 
 def extract(resource: Resource, document: Mapping[str, Any]) -> dict[str, str]:

@@ -83,7 +83,6 @@ NOTHING = Selector((Requirement("", IN),))
 
 _REQUIREMENT_LIMIT = 1000  # terms in a selector string; each is checked against every object of a list
 _TOKEN = re.compile(r"\s*(==|!=|=|!|,|\(|\)|>|<|[^\s,()=!<>]+)")
-_ESCAPE = re.compile(r"\\([\\,=])")
 _LABEL_VALUE = re.compile(r"(?:[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _LABEL_NAME = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _PREFIX = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*")
@@ -249,13 +248,11 @@ def parse_fields(text: str) -> Selector:
         ValueError: with the term that is wrong.
     """
     terms = []
-    for term in re.findall(r"(?:\\.?|[^,\\]+)+", text):
+    for term in filter(None, map(str.strip, re.findall(r"(?:\\.?|[^,\\]+)+", text))):
         match re.split(r"(!=|==|=)", term, maxsplit=1):
             case key, operator, escaped:
-                if {"\\", "="} & set(_ESCAPE.sub("", escaped)):
-                    raise ValueError(f"invalid field selector {text!r}: put a backslash before = and \\ in {escaped!r}")
-                value = _ESCAPE.sub(r"\1", escaped)
-                terms.append(Requirement(key, NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value,))))
+                value = re.sub(r"\\([\\,=])", r"\1", escaped.strip())
+                terms.append(Requirement(key.strip(), NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value,))))
             case _:
                 raise ValueError(
                     f"invalid field selector {text!r}: {term!r} is not path=value, path==value or path!=value"

@@ -95,7 +95,7 @@ class ReadHandlers:
 
         def response() -> Response:
             body = self.represent_list(resource, listing, values, representation, query)
-            warnings = fields.warnings(resource, selection.fields)
+            warnings = fields.warnings(resource, selection.field_text)
             return responses.of_bytes(request, query, body, representation, warnings=warnings)
 
         joined_only = representation.kind is WHOLE and representation.media == JSON_TYPE

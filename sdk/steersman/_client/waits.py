@@ -147,7 +147,7 @@ class Waits(Reads):
         if not name or "/" in name:
             raise ValueError(f"name must be an object's name without its kind or namespace, not {name!r}")
         # "=" works without an escape, also on members of the previous release.
-        fields = "metadata.name=" + re.sub(r"[\\,]", r"\\\g<0>", name)
+        fields = "metadata.name=" + re.sub(r"[\\,=]", r"\\\g<0>", name)
         is_first = True
         async for events in self._resumed_watch(kind, self._namespace(kind, namespace), "", fields, 0, timeout):
             if is_first and not events:

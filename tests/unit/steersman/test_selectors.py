@@ -80,11 +80,5 @@ def test_field_selectors_know_equality_only() -> None:
         selectors.parse_fields("spec.nodeName")
 
 
-@pytest.mark.parametrize("text", ["a=b=c", r"a=b\c", "a=b\\"])
-def test_a_field_selector_must_escape_special_characters(text: str) -> None:
-    with pytest.raises(ValueError, match="put a backslash before"):
-        selectors.parse_fields(text)
-
-
-def test_a_field_selector_keeps_spaces_and_unescapes_values() -> None:
-    assert selectors.parse_fields(r" a= b\,\=\\").equalities() == {" a": " b,=\\"}
+def test_a_field_selector_ignores_spaces_and_unescapes_values() -> None:
+    assert selectors.parse_fields(r" a = b\,\=\\, c=d=e").equalities() == {"a": "b,=\\", "c": "d=e"}

@@ -352,5 +352,16 @@ def test_pods_can_be_selected_by_kubernetes_legacy_fields(text: str) -> None:
 
 def test_a_field_that_kubernetes_cannot_select_by_gives_a_warning() -> None:
     replica_sets = REGISTRY.find(kind="ReplicaSet")
-    (warning,) = fields.warnings(replica_sets, fields.parse(replica_sets, "metadata.name=a,status.replicas=0"))
+    (warning,) = fields.warnings(replica_sets, "metadata.name=a,status.replicas=0")
     assert "Kubernetes cannot select replicasets by status.replicas" in warning
+
+
+@pytest.mark.parametrize("text", [" metadata.name=a", "metadata.name = a", "metadata.name=a=b", "metadata.name=a\\b"])
+def test_a_field_selector_that_only_steersman_accepts_gives_a_warning(text: str) -> None:
+    (warning,) = fields.warnings(REGISTRY.find(kind="Pod"), text)
+    assert "Kubernetes refuses or misreads" in warning
+
+
+@pytest.mark.parametrize("text", ["", "metadata.name==a b,", "spec.nodeName=,metadata.name!=a\\,b\\=c\\\\"])
+def test_a_field_selector_that_kubernetes_accepts_gives_no_warning(text: str) -> None:
+    assert fields.warnings(REGISTRY.find(kind="Pod"), text) == []
