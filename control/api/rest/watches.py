@@ -41,6 +41,7 @@ from control.api.rest.request import Request
 from control.api.rest.responses import CACHE_CONTROL
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, subprotocols, while_open
 from control.api.selection import Selection
+from control.registry import fields
 from control.store.interface import Event, EventBatch
 from control.transport import metrics
 from steersman.clock import Entropy
@@ -94,17 +95,24 @@ class WatchHandlers:
                     key = resource.prefix, target.namespace, selection.labels, selection.fields, representation
                     shared = self._shared.setdefault(key, SharedChunks(selection, encoder))
                     stream.forward(bound(shared.send, connection.transport))
-                return await self._send(connection, options, stream, encoder, resource.deprecation)
+                warnings = fields.warnings(resource, options.fields)
+                if resource.deprecation:
+                    warnings.append(resource.deprecation)
+                return await self._send(connection, options, stream, encoder, warnings)
         finally:
             metrics.STREAMS.labels("watch").dec()
 
     async def _send(
-        self, request: web.Request, options: ListOptions, stream: WatchStream, encoder: EventEncoder, deprecation: str
+        self,
+        request: web.Request,
+        options: ListOptions,
+        stream: WatchStream,
+        encoder: EventEncoder,
+        warnings: list[str],
     ) -> web.StreamResponse:
         headers = {"Content-Type": encoder.content_type, "Cache-Control": CACHE_CONTROL}
         response = web.StreamResponse(headers=headers)
-        if deprecation:
-            responses.add_warnings(response.headers, [deprecation])
+        responses.add_warnings(response.headers, warnings)
         if request.version >= HttpVersion11:
             response.enable_chunked_encoding()
         # The headers confirm to the client that its watch has started, though nothing may happen for hours.

@@ -27,6 +27,7 @@ from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.writes.parameters import MAX_INT64, revision_of
 from control.ca.identity import Caller
+from control.registry import fields
 from control.registry.kinds.core import BINDINGS
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2 as pb
@@ -188,7 +189,8 @@ class WriteHandlers:
         if resource.serializer is not None:
             values = [resource.serializer.item(value) for value in values]
         body = joined(f"{resource.kind}List", resource.api_version, listing, values)
-        return responses.of_bytes(request, query, body, representation)
+        warnings = fields.warnings(resource, options.fields)
+        return responses.of_bytes(request, query, body, representation, warnings=warnings)
 
     def _call_leader(
         self,

@@ -146,7 +146,6 @@ class Waits(Reads):
         """Yield an object's current state and each later state. None means that it does not exist."""
         if not name or "/" in name:
             raise ValueError(f"name must be an object's name without its kind or namespace, not {name!r}")
-        # "=" works without an escape, also on members of the previous release.
         fields = "metadata.name=" + re.sub(r"[\\,=]", r"\\\g<0>", name)
         is_first = True
         async for events in self._resumed_watch(kind, self._namespace(kind, namespace), "", fields, 0, timeout):

@@ -312,3 +312,9 @@ async def test_pretty_is_for_people(rest: Any, place: str) -> None:
     assert b'\n  "metadata": {' in (await rest.get(f"{place}/configmaps/a?pretty=true")).body
     assert b'\n  "metadata": {' in (await rest.get(f"{place}/configmaps/a", User_Agent="curl/8")).body
     assert b"\n" not in (await rest.get(f"{place}/configmaps/a?pretty=0", User_Agent="curl/8")).body
+
+
+@pytest.mark.parametrize(("method", "options"), [("GET", ""), ("GET", "&watch=1&timeoutSeconds=1"), ("DELETE", "")])
+async def test_a_field_selector_that_kubernetes_misreads_gives_a_warning(rest, place, method, options) -> None:
+    answer = await rest.ask(method, f"{place}/configmaps?fieldSelector=metadata.name%3D%20a{options}")
+    assert "Kubernetes refuses or misreads this field selector" in answer.headers["Warning"]
