@@ -80,9 +80,10 @@ def _with_hint(cause: Cause, resource: Resource, config: Document) -> Cause:
             namespace=metadata["namespace"],
         )
         hint = (
-            "Server-side apply removes rollingUpdate only if an earlier apply has set it. First apply the strategy "
-            "{type: RollingUpdate, rollingUpdate: {maxSurge: 25%}}, and then Recreate. Or run this once and apply "
-            f"again, after which changing the type back needs --force-conflicts: {command}"
+            "Server-side apply removes rollingUpdate only if an earlier apply has set it. If only applies have written "
+            "this Deployment, first apply the strategy {type: RollingUpdate, rollingUpdate: {maxSurge: 25%}}, and then "
+            "Recreate. Otherwise run this once and apply again, after which changing the type back needs "
+            f"--force-conflicts: {command}"
         )
     elif resource.is_custom and cause.reason == "FieldValueTypeInvalid" and cause.message.endswith(': "null"'):
         hint = _NULL_IN_MANIFEST
