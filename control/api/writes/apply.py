@@ -6,7 +6,7 @@ handled as an update or a create. Unlike the other patches, an apply computes it
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from control import registry
 from control.api import conversion
@@ -27,7 +27,6 @@ from control.registry.managedfields import Entry, lastapplied
 from control.registry.metadata import is_same_but_owners
 from control.registry.strategy import STALE
 from control.store.interface import KeyValue
-from steersman._mergepatch import without_null_fields
 from steersman.document import Document
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
@@ -204,7 +203,7 @@ class ServerSideApply(Applying):
 def _without_nulls(resource: Resource, config: Document, warnings: list[str]) -> Document:
     """Return a configuration without its null fields, except those that a custom kind allows. Adds to `warnings`."""
     if not isinstance(resource, CustomKind):
-        stripped: Document = without_null_fields(config)
+        stripped: Document = _without_null_struct_fields(resource.shape, config)
         return stripped
     config = codec.copy(config)
     nulls = invalid_nulls(resource.tree, config)
@@ -213,6 +212,24 @@ def _without_nulls(resource: Resource, config: Document, warnings: list[str]) ->
     if nulls:
         warnings.append(f"{nulls[0].path}: null was dropped. {REFUSED_BY_KUBERNETES}")
     return config
+
+
+def _without_null_struct_fields(shape: managedfields.Shape | None, value: Any) -> Any:
+    """Return a value without the null fields of its structs. Nulls stay in maps, and where there is no schema."""
+    if shape is None:
+        return value
+    match shape.schema.type, value:
+        case "object", dict() if shape.schema.fields:
+            return {
+                name: _without_null_struct_fields(shape.declared(name), child)
+                for name, child in value.items()
+                if child is not None
+            }
+        case "map", dict():
+            return {key: _without_null_struct_fields(shape.item, child) for key, child in value.items()}
+        case "array", list():
+            return [_without_null_struct_fields(shape.item, item) for item in value]
+    return value
 
 
 def _check(resource: Resource, config: Document, namespace: str, name: str) -> list[str]:

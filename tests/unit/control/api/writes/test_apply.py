@@ -386,3 +386,15 @@ async def test_none_from_the_sdk_is_dropped_from_a_custom_resource_with_a_warnin
     (result,) = await cluster.api.client_of(cluster.api.admin).apply(widget(size=None, colour=None), server_side=True)
     assert json.loads(result.object.json)["spec"] == {"colour": None}
     assert result.warnings == ("spec.size: null was dropped. Steersman accepts this, but Kubernetes refuses it",)
+
+
+async def test_none_from_the_sdk_is_an_empty_value_in_a_map(cluster: Patcher) -> None:
+    await cluster.api.client.apply(manifest("v1", "ConfigMap", data={"a": None}), server_side=True)
+    (config_map,) = (await cluster.api.client.list("configmaps")).items
+    assert config_map["data"] == {"a": ""}
+
+
+async def test_none_from_the_sdk_stays_in_a_field_without_a_schema(cluster: Patcher) -> None:
+    revision = manifest("apps/v1", "ControllerRevision", revision=1, data={"a": None})
+    (result,) = await cluster.api.client_of(cluster.api.admin).apply(revision, server_side=True)
+    assert json.loads(result.object.json)["data"] == {"a": None}
