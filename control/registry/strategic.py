@@ -132,6 +132,8 @@ def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str
         return _merge_counted(schema, original, patch, path, order)
     identity = mergelists.identity_function(schema, path, original, items)
     remaining = _without_deleted(schema, original, directives, path, identity)
+    if order is None:
+        items = _with_omitted_keys(schema, remaining, items, path)
     merged = _merge_items(schema, remaining, items, identity)
     if order is None:
         return mergelists.in_order(merged, items, len(remaining), identity)
@@ -149,6 +151,30 @@ def _without_deleted(
         has_all_keys = all(name in directive for name in schema.list_keys)
         deleted.add(identity(directive) if has_all_keys else merge_key_of(schema, directive, path))
     return [item for item in original if deleted.isdisjoint((identity(item), merge_key_of(schema, item, path)))]
+
+
+def _with_omitted_keys(schema: Schema, original: list[Any], patch: list[Any], path: str) -> list[Any]:
+    """Complete each patch item that has only a shared merge key with the other keys of the item that it means."""
+    shared = mergelists.ambiguous_keys(schema, path, original) - mergelists.ambiguous_keys(schema, path, patch)
+    if not shared:
+        return patch
+    other_keys = set(schema.list_keys) - {schema.merge_key}
+    by_key = _by_merge_key(schema, original, path)
+    completed = []
+    for item in patch:
+        key, omitted = merge_key_of(schema, item, path), {}
+        if key in shared and other_keys.isdisjoint(item):
+            _, target = by_key[key][_target_index(schema, by_key[key], item)]
+            omitted = {name: value for name, value in target.items() if name in other_keys}
+        completed.append(item | omitted)
+    return completed
+
+
+def _by_merge_key(schema: Schema, items: list[Any], path: str) -> dict[Hashable, list[IndexedItem]]:
+    by_key: dict[Hashable, list[IndexedItem]] = {}
+    for position, item in enumerate(items):
+        by_key.setdefault(merge_key_of(schema, item, path), []).append((position, item))
+    return by_key
 
 
 def _merge_items(schema: Schema, original: list[Any], patch: list[Any], identity: Identity) -> list[Any]:
@@ -189,9 +215,7 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
     there are items left, the patch's last items are added as new. Its other items are merged into the existing ones.
     """
     assert schema.item is not None
-    by_key: dict[Hashable, list[IndexedItem]] = {}
-    for position, item in enumerate(original):
-        by_key.setdefault(merge_key_of(schema, item, path), []).append((position, item))
+    by_key = _by_merge_key(schema, original, path)
     patch_items: dict[Hashable, list[Document]] = {}
     for item in patch:
         key = merge_key_of(schema, item, path)

@@ -149,6 +149,15 @@ def test_the_protocol_of_a_port_can_be_patched(client: Any, service: Any, before
     assert document["spec"]["ports"] == [{"port": 80, "protocol": after, "targetPort": 80}]
 
 
+def test_a_port_without_protocol_patches_the_first_of_its_number_if_none_is_tcp(client: Any, service: Any) -> None:
+    service["spec"]["ports"] = [{"name": one.lower(), "port": 53, "protocol": one} for one in ("SCTP", "UDP")]
+    document = patched(client, client.create(service), {"spec": {"ports": [{"port": 53, "targetPort": 5353}]}})
+    assert [(port["protocol"], port["targetPort"]) for port in document["spec"]["ports"]] == [
+        ("SCTP", 5353),
+        ("UDP", 53),
+    ]
+
+
 def test_deleting_a_port_number_deletes_it_for_every_protocol(client: Any, service: Any) -> None:
     ports = [("u", 53, "UDP"), ("t", 53, "TCP"), ("w", 80, "TCP")]
     service["spec"]["ports"] = [{"name": name, "port": port, "protocol": protocol} for name, port, protocol in ports]
