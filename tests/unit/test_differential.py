@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+
 import pytest
 
 from tests.check.parts import ROOT
@@ -116,3 +118,11 @@ def test_run_fails_if_many_differences_do_not_repeat() -> None:
     steady = [Result("patch", seed) for seed in range(190)]
     assert passed(unsteady + steady)
     assert not passed(unsteady + steady[:100])
+
+
+def test_signed_tokens_are_not_compared() -> None:
+    def observed(signature: str):
+        token = base64.b64encode(f"eyJhbGciOiJFUzI1NiJ9.e30.{signature}".encode()).decode()
+        return Observer().observe(Step("get", "/secrets/a"), Response(200, {"data": {"token": token}}))
+
+    assert observed("a") == observed("b")

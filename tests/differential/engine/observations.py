@@ -28,6 +28,7 @@ _CONTROLLER_ANNOTATION = re.compile(
     r"(deployment|pv|volume|volume\.beta)\.kubernetes\.io/|steersman\.io/"
     r"|autoscaling\.alpha\.kubernetes\.io/(conditions|current-metrics)"
 )
+_SIGNED_TOKEN = "ZXlKaGJHY2lP"  # how a JSON Web Token starts in a Secret's data
 _OUR_MANAGERS = re.compile(r"tester|manager-|kubectl|helm|before-first-apply")
 
 
@@ -104,6 +105,8 @@ class Observer:
             return self._aliases.setdefault(str(value), f"<allocated {len(self._aliases)}>")
         if not isinstance(value, str):
             return value
+        if key == "token" and value.startswith(_SIGNED_TOKEN):
+            return "<token>"
         if _TIME_FIELD.search(key) and value[:4] > _LAST_YEAR_IN_MANIFESTS:
             return "<time>"
         return re.sub(r"kube-api-access-\w{5}", "kube-api-access", value)

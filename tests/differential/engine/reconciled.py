@@ -22,6 +22,9 @@ def is_reconciled(document: Json) -> bool:
     if kind == "CustomResourceDefinition":  # until then, its scope can change
         conditions = document["status"].get("conditions") or ()
         return any(condition["type"] == "Established" and condition["status"] == "True" for condition in conditions)
+    if kind == "Secret" and document.get("type") == "kubernetes.io/service-account-token":
+        account_exists = metadata.get("annotations", {}).get("kubernetes.io/service-account.name") == "default"
+        return not account_exists or "token" in document.get("data", ())
     if kind == "Deployment":  # removing the controller's annotation raises the generation
         return document.get("status", {}).get("observedGeneration") == metadata.get("generation")
     return True
