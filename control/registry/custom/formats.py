@@ -71,6 +71,14 @@ def _address(separator: str) -> Check:
     return lambda text: separator in text and "%" not in text and parses(text)
 
 
+_LEADING_ZEROS: Final = re.compile(r"\b0+(?=[0-9a-fA-F])")
+
+
+def _with_leading_zeros(check: Check) -> Check:
+    """Return a check that also accepts an address such as 010.0.0.1."""
+    return lambda text: check(_LEADING_ZEROS.sub("", text))
+
+
 def _cidr(text: str) -> bool:
     length = text.partition("/")[2]
     return length.isascii() and length.isdecimal() and _parses(ipaddress.ip_interface)(text)
@@ -129,14 +137,14 @@ def _uuid(version: str = _HEX, variant: str = _HEX) -> Check:
 _FORMATS: Final[Mapping[str, Check]] = {
     "bsonobjectid": _matches(f"{_HEX}{{24}}"),
     "byte": lambda text: bool(text) and _parses(lambda encoded: base64.b64decode(encoded, validate=True))(text),
-    "cidr": _cidr,
+    "cidr": _with_leading_zeros(_cidr),
     "date": _date,
     "datetime": is_date_time,
     "duration": _parses(parse_duration_format),
     "email": _matches(r"[^@<>]*<[^@\s<>]+@[^@\s<>]+>\s*|\s*[^@\s<>]+@[^@\s<>]+\s*"),
     "hexcolor": _matches(f"#?({_HEX}{{3}}|{_HEX}{{6}})"),
     "hostname": _host,
-    "ipv4": _address("."),
+    "ipv4": _with_leading_zeros(_address(".")),
     "ipv6": _address(":"),
     "k8slongname": lambda text: names.dns_subdomain(text) is None,
     "k8sshortname": lambda text: names.dns_label(text) is None,

@@ -11,13 +11,16 @@ from steersman_common.jsonpath import Budget, BudgetError, JsonPathError, Path, 
 LENGTH_LIMIT: Final = 1024  # characters of a path; public CRDs have fewer than 100
 STEP_LIMIT: Final = 100_000  # values visited for one object: about 30 ms
 
+# In a definition, `[*]` means `[:]`: it selects the items of a list, but not the fields of an object.
+_STAR_OR_QUOTED: Final = re.compile(r"""\[\*\]|(?P<quoted>"[^"]*"|'[^']*')""")
+
 
 @lru_cache(1024)
 def parse(path: str) -> Path:
     """Parse a path. Raises ValueError."""
     if len(path) > LENGTH_LIMIT:
         raise ValueError(f"the JSONPath has {len(path)} characters: at most {LENGTH_LIMIT} are accepted")
-    return parse_path(path)
+    return parse_path(_STAR_OR_QUOTED.sub(lambda match: match["quoted"] or "[:]", path))
 
 
 def find(document: Any, path: str, budget: Budget | None = None) -> list[Any]:

@@ -52,16 +52,24 @@ class ObjectValidator:
         """Like `update`, but without the schema's keywords outside the status."""
         schema = self._schema.properties.get("status")
         if schema is not None and "status" in document:
-            self._check_changed_values(schema, document["status"], old.get("status", ABSENT), "status", errors)
+            old_status = old.get("status", ABSENT)
+            self._check_changed_values(schema, document["status"], old_status, "status", errors, status_write=True)
         self._check_scale(document, old, errors)
         self._check_rules(document, errors, old)
 
     def _check_changed_values(
-        self, schema: StructuralSchema, value: Any, old: Any, path: str, errors: ErrorList
+        self,
+        schema: StructuralSchema,
+        value: Any,
+        old: Any,
+        path: str,
+        errors: ErrorList,
+        *,
+        status_write: bool = False,
     ) -> None:
         """Validate an update. If the old value already has duplicate list items, duplicates are not refused."""
         first = len(errors.causes)
-        validate(schema, value, path, errors, old)
+        validate(schema, value, path, errors, old, status_write=status_write)
         if old is ABSENT or not any(map(is_duplicate, errors.causes[first:])):
             return
         old_errors = ErrorList()

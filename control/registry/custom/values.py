@@ -23,8 +23,10 @@ from steersman.errors import Cause
 ABSENT: Final = object()  # there is no old value to compare with
 
 
-def validate(schema: StructuralSchema, value: Any, path: str, errors: ErrorList, old: Any = ABSENT) -> None:
-    """Validate a value recursively."""
+def validate(
+    schema: StructuralSchema, value: Any, path: str, errors: ErrorList, old: Any = ABSENT, *, status_write: bool = False
+) -> None:
+    """Validate a value recursively. In a `status_write`, embedded resources only need fields of the right types."""
     if old is not ABSENT and equal(value, old):
         return
     if not check(schema.raw, value, path, errors):
@@ -34,15 +36,17 @@ def validate(schema: StructuralSchema, value: Any, path: str, errors: ErrorList,
         for name, item in value.items():
             child = schema.properties.get(name) or schema.extra
             if isinstance(child, StructuralSchema):
-                validate(child, item, at(path, name), errors, old_fields.get(name, ABSENT))
+                validate(child, item, at(path, name), errors, old_fields.get(name, ABSENT), status_write=status_write)
         if schema.embedded:
-            _validate_embedded(value, path, errors)
-            _validate_embedded_names(value, old_fields, path, errors)
+            has_metadata = _validate_embedded_types(value, path, errors)
+            if not status_write:
+                _validate_embedded(value, value["metadata"] if has_metadata else {}, path, errors)
+                _validate_embedded_names(value, old_fields, path, errors)
     elif isinstance(value, list) and schema.items is not None:
         _validate_unique(schema, value, path, errors)
         find_old = _old_item_finder(schema, old)
         for index, item in enumerate(value):
-            validate(schema.items, item, at(path, index), errors, find_old(index, item))
+            validate(schema.items, item, at(path, index), errors, find_old(index, item), status_write=status_write)
 
 
 def _old_item_finder(schema: StructuralSchema, old: Any) -> Callable[[int, Any], Any]:
@@ -92,23 +96,27 @@ def _canonical(value: Any) -> str:
     return repr(float(value)) if isinstance(value, int | float) and not isinstance(value, bool) else repr(value)
 
 
-def _validate_embedded(value: dict[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_embedded_types(value: dict[str, Any], path: str, errors: ErrorList) -> bool:
+    """Check the types of an embedded resource's standard fields. Return whether it has well-formed metadata."""
     for name in ("apiVersion", "kind"):
-        field_value = value.get(name)
-        if field_value is None or field_value == "":
-            errors.required(at(path, name), "must not be empty")
-        elif not isinstance(field_value, str):
-            errors.mistyped(at(path, name), field_value, "must be a string")
+        if not isinstance(value.get(name), str | None):
+            errors.mistyped(at(path, name), value[name], "must be a string")
     meta = value.get("metadata")
     if meta is None:
-        return
-    meta_path = at(path, "metadata")
+        return False
     if not isinstance(meta, dict):
-        errors.mistyped(meta_path, meta, "must be an object")
-        return
+        errors.mistyped(at(path, "metadata"), meta, "must be an object")
+        return False
     if problem := metadata_problem(meta):
-        errors.invalid(meta_path, meta, problem)
-        return
+        errors.invalid(at(path, "metadata"), meta, problem)
+    return not problem
+
+
+def _validate_embedded(value: dict[str, Any], meta: dict[str, Any], path: str, errors: ErrorList) -> None:
+    for name in ("apiVersion", "kind"):
+        if value.get(name) in (None, ""):
+            errors.required(at(path, name), "must not be empty")
+    meta_path = at(path, "metadata")
     if meta.get("name"):
         errors.format(f"{meta_path}.name", meta["name"], names.path_segment(meta["name"]))
     metadata.validate_labels(meta.get("labels") or {}, f"{meta_path}.labels", errors)
