@@ -426,6 +426,8 @@ def from_v1(document: Document) -> Document:
             for key, value in behavior.items()
             if key in ("ScaleUp", "ScaleDown") and value
         }
+    if status.get("currentReplicas") == 0:
+        del status["currentReplicas"]
     current = _metrics_from_v1(decoded["current-metrics"], is_status=True)
     current_percent = status.pop("currentCPUUtilizationPercentage", None)
     if current_percent is not None:

@@ -133,3 +133,8 @@ def test_a_metric_cannot_lead_out_of_the_path_that_adapters_are_asked_by(client:
     with pytest.raises(ApiError) as refused:
         prepare_create(resource, decoded, client.context)
     assert [cause.field for cause in refused.value.causes] == ["spec.metrics[0].external.metric.name"]
+
+
+def test_v2_omits_zero_current_replicas() -> None:
+    converted = from_v1({"metadata": {}, "status": {"currentReplicas": 0, "desiredReplicas": 0}})
+    assert converted["status"] == {"desiredReplicas": 0}
