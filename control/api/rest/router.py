@@ -264,6 +264,8 @@ class Router:
         if info.subresource and not info.watch:
             supported = SUBRESOURCE_VERBS.get(info.subresource, ("get",))
         verb, handler = verbs.get(method, ("", None))
+        if info.name and not info.subresource and tuple(resource.verbs) == ("create",):
+            raise unknown_path()  # such objects are not stored, so they have no path
         if handler is None or verb not in supported:
             raise NotAllowedError([name for name, (candidate, _) in verbs.items() if candidate in supported])
         if resource.namespaced and not info.namespace and (info.name or verb in ("create", "deletecollection")):

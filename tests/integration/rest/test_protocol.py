@@ -137,6 +137,7 @@ async def test_requests_are_counted_under_kubernetes_names(rest, place):
         ("POST", "/api/v1/configmaps", 405, "MethodNotAllowed"),
         ("PUT", "/api/v1/namespaces/default/configmaps", 405, "MethodNotAllowed"),
         ("POST", "/api/v1/namespaces/default/configmaps/a", 405, "MethodNotAllowed"),
+        ("PATCH", "/api/v1/namespaces/default/bindings/a", 404, "NotFound"),
         ("DELETE", "/api", 405, "MethodNotAllowed"),
         ("OPTIONS", "/api/v1/namespaces", 405, "MethodNotAllowed"),
         ("GET", "/version?timeout=soon", 400, "BadRequest"),
