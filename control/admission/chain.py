@@ -49,6 +49,7 @@ class Request(msgspec.Struct):
         warnings: Warnings to return to the client.
         annotations: Annotations for the audit log.
         options: The fields of the client's CreateOptions, UpdateOptions or DeleteOptions. Set only for webhooks and policies.
+        requested_namespace: The object's namespace before webhooks could change it. Empty until they run.
     """
 
     operation: str
@@ -62,6 +63,7 @@ class Request(msgspec.Struct):
     warnings: list[str] = msgspec.field(default_factory=list)
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
     options: Document | None = None
+    requested_namespace: str = ""
 
     @property
     def user(self) -> str:
@@ -90,7 +92,9 @@ class Request(msgspec.Struct):
 
     @property
     def namespace(self) -> str:
-        return str(self.subject["metadata"].get("namespace", "")) if self.resource.namespaced else ""
+        if not self.resource.namespaced:
+            return ""
+        return self.requested_namespace or str(self.subject["metadata"].get("namespace", ""))
 
     def concerns(self, plural: str, group: str = "") -> bool:
         """Return whether the request is for this resource."""

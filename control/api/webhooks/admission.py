@@ -139,6 +139,7 @@ class WebhooksAndPolicies:
         ]
         if not mutators:
             return
+        request.requested_namespace = request.namespace
         cache_key = _digest("mutate", request)
         if cache_key in answers:
             document, warnings = answers[cache_key]
@@ -177,13 +178,15 @@ class WebhooksAndPolicies:
     async def _run_validation(self, request: Request, view: View) -> list[str]:
         before = len(request.warnings)
         await self._policies.validate(request, view)
-        if self._validating:
-            outcomes = await asyncio.gather(
-                *(self._ask_validating(hook, request, view) for _, hook in self._validating), return_exceptions=True
-            )
-            for outcome in outcomes:
-                if isinstance(outcome, BaseException):
-                    raise outcome
+        matching = []
+        for _, hook in self._validating:  # if a match condition fails, no webhook is called
+            versioned = await self._matching_request(hook, request, view)
+            if versioned is not None:
+                matching.append((hook, versioned))
+        calls = [self._ask(hook, request, versioned, "validating") for hook, versioned in matching]
+        for outcome in await asyncio.gather(*calls, return_exceptions=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
         return request.warnings[before:]
 
     # --- one webhook ---
@@ -214,11 +217,6 @@ class WebhooksAndPolicies:
                 f'Internal error occurred: admission webhook "{hook["name"]}" returned an invalid patch: {error}',
             ) from None
         return True
-
-    async def _ask_validating(self, hook: Mapping[str, Any], request: Request, view: View) -> None:
-        versioned = await self._matching_request(hook, request, view)
-        if versioned is not None:
-            await self._ask(hook, request, versioned, "validating")
 
     async def _matching_request(self, hook: Mapping[str, Any], request: Request, view: View) -> Request | None:
         """Return the request in the version that a webhook's rules name, or None if the webhook does not apply.

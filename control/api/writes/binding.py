@@ -1,15 +1,16 @@
 """The pods/binding subresource, through which a scheduler assigns a pod to a node.
 
-A binding sets the pod's `spec.nodeName`. The registry rejects a binding for a pod that is already bound. Bindings skip
-admission plug-ins and webhooks, because only schedulers may create them and the pod was admitted at its creation.
+A binding sets the pod's `spec.nodeName`. The registry rejects a binding for a pod that is already bound. Webhooks and
+policies see the Binding. The built-in admission plug-ins do not, because the pod was admitted at its creation.
 """
 
 from __future__ import annotations
 
-from control import registry
+from control import admission, registry
 from control.api.context import ApiContext
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
+from control.api.writes.options import write_options
 from control.api.writes.parameters import DEFAULT_NAMESPACE, posted_to
 from control.api.writes.plans import CHANGED, Change
 from control.ca.identity import Caller
@@ -67,11 +68,38 @@ class Binding(Change):
             self._context.require(self._caller, "create", self._bindings_resource, namespace)
         else:
             self._context.require(self._caller, "create", self._resource, namespace, name, "binding")
+        warnings: list[str] = []
+        binding = await self._admitted(self._binding, namespace, name, warnings)
         current = await self._present(self._resource, namespace, name)
         old = registry.decode_stored(current.value)
-        uid = str((self._binding.get("metadata") or {}).get("uid") or "")
+        uid = str((binding.get("metadata") or {}).get("uid") or "")
         registry.check_preconditions(self._resource, old["metadata"], uid=uid)
-        document = registry.bind(old, self._binding, self._context.time())
+        document = registry.bind(old, binding, self._context.time())
         value, splice = registry.encode(document)
         put = Put(current.key, value, splice, expect=current.mod_revision)
-        return self._plan(self._resource, (put,), CHANGED, [])
+        return self._plan(self._resource, (put,), CHANGED, warnings)
+
+    async def _admitted(self, binding: Document, namespace: str, name: str, warnings: list[str]) -> Document:
+        """Return the Binding as webhooks and policies leave it. Adds to `warnings`. Raises ApiError."""
+        context = self._context
+        resource = self._bindings_resource or self._resource
+        webhooks = context.webhooks_for(resource)
+        if webhooks is None:
+            return binding
+        binding = {"apiVersion": "v1", "kind": "Binding", **registry.copy(binding)}
+        metadata = binding.get("metadata")
+        binding["metadata"] = {**(metadata if isinstance(metadata, dict) else {}), "name": name, "namespace": namespace}
+        request = admission.Request(
+            admission.CREATE,
+            resource,
+            binding,
+            subresource="binding" if self._bindings_resource is None else "",
+            caller=self._caller,
+            dry_run=self._dry_run,
+            warnings=warnings,
+            options=write_options(self._options),
+        )
+        view = context.admission_view(context.namespace_of(resource, binding))
+        await webhooks.mutate(request, view, self._webhook_responses)
+        await webhooks.validate(request, view, self._webhook_responses)
+        return request.subject

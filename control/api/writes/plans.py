@@ -1,7 +1,7 @@
 """Plans for create, update, apply and patch requests. The module `engine` executes the plans.
 
 Every request ends in `Change.created` if the object is new, or in `Change.changed` if it exists. Both run the same
-steps: mutating admission, system fields and validation, validating admission, address allocation, quota and encoding.
+steps: mutating admission, system fields and validation, address allocation, validating webhooks, quota and encoding.
 An update that changes nothing is not written, and returns UNCHANGED. An update that removes the last finalizer from a
 terminating object deletes the object.
 
@@ -125,28 +125,28 @@ class Change(Write):
         if entries:
             document["metadata"]["managedFields"] = entries
         _validate(request, view)
-        if webhooks is not None:
-            await webhooks.validate(request, view, self._webhook_responses)
-        self._check_admitted()
-        if not self._dry_run:
-            warnings += unsupported.without_controller(resource)
         name = document["metadata"]["name"]
         key = resource.key(namespace, name)
         existing = await context.store.get(key)
-        if existing is not None:
-            if self._caller.request_id and uid_of(existing.value) == self._caller.request_id:
-                converted = await self._in_requested_version(resource, existing)
-                return self._plan(resource, (), CREATED, warnings, converted)  # a retry of a request that succeeded
-            raise _already_exists_error(resource, name, existing)
-        allocation = (
-            await self._allocator.on_create(resource, document, dry_run=self._dry_run) if allocates else NOTHING
-        )
-        warnings += allocation.warnings
+        allocation = NOTHING
+        if allocates and existing is None:
+            allocation = await self._allocator.on_create(resource, document, dry_run=self._dry_run)
         try:
+            if webhooks is not None:
+                await webhooks.validate(request, view, self._webhook_responses)
+            self._check_admitted()
+            if not self._dry_run:
+                warnings += unsupported.without_controller(resource)
+            if existing is not None:
+                if self._caller.request_id and uid_of(existing.value) == self._caller.request_id:
+                    converted = await self._in_requested_version(resource, existing)
+                    return self._plan(resource, (), CREATED, warnings, converted)  # a retry of a request that succeeded
+                raise _already_exists_error(resource, name, existing)
+            warnings += allocation.warnings
             quota_ops = self._quota.ops(resource, None, document, dry_run=self._dry_run)
             encoded = await conversion.to_stored(resource, document, restores=self._restores)
             warnings += encoded.warnings
-        except ApiError:
+        except BaseException:  # also a cancellation while a webhook is called
             self._allocator.release(allocation)
             raise
         put = Put(key, encoded.value, encoded.splice, expect=0)
@@ -215,12 +215,12 @@ class Change(Write):
         else:
             document["metadata"].pop("managedFields", None)
         _validate(request, view)
-        if webhooks is not None:
-            await webhooks.validate(request, view, self._webhook_responses)
         allocates = not subresource and resource.qualified in ALLOCATING_RESOURCES
         allocation = await self._allocator.on_update(resource, old, document) if allocates else NOTHING
         warnings += allocation.warnings
         try:
+            if webhooks is not None:
+                await webhooks.validate(request, view, self._webhook_responses)
             if _is_unchanged(document, old, entries) and await conversion.is_stored(resource, old, current):
                 return self._plan(
                     resource,
@@ -234,7 +234,7 @@ class Change(Write):
             quota_ops = self._quota.ops(resource, old, None if finalized else document, dry_run=self._dry_run)
             encoded = await conversion.to_stored(resource, document, current.value, restores=self._restores)
             warnings += encoded.warnings
-        except ApiError:
+        except BaseException:  # also a cancellation while a webhook is called
             self._allocator.release(allocation)
             raise
         if finalized:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
@@ -504,3 +504,78 @@ async def test_a_variable_is_present_before_its_first_use(api: Any, value: str) 
     mutation = merging(f"Object{{metadata: Object.metadata{{labels: {{'present': {value}}}}}}}")
     changing(api, mutation, variables=[{"name": "x", "expression": "has(dyn(variables).x) ? 'cycle' : 'yes'"}])
     assert (await api.pod("p"))["metadata"]["labels"] == {"present": "yes"}
+
+
+async def bind(api: Any, pod: str) -> None:
+    binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod}, "target": {"name": "node-1"}}
+    body = pb.Object(json=msgspec.json.encode(binding))
+    await api.handlers.create(pb.CreateRequest(object=body, subresource="binding", namespace="default"), api.admin)
+
+
+def validating(api: Any, webhook: Any, resource: str, *more_hooks: dict[str, Any]) -> None:
+    rule = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": [resource]}
+    configured = [{**HOOK, "rules": [rule], **changes} for changes in ({}, *more_hooks)]
+    hooks = WebhooksAndPolicies(api.context, webhook)
+    hooks.take({VALIDATING_WEBHOOKS.key("", "v"): {"metadata": {"name": "v"}, "webhooks": configured}})
+    api.context.dynamic_admission[:] = [hooks]
+
+
+async def test_a_webhook_can_annotate_a_pod_through_its_binding(api: Any) -> None:
+    await api.pod("p")
+    annotate = {"op": "add", "path": "/metadata/annotations", "value": {"zone": "a"}}
+    seen = seeing(api, "pods/binding", operations=(annotate,))
+    await bind(api, "p")
+    assert [(request["kind"]["kind"], request["namespace"]) for request in seen] == [("Binding", "default")]
+    assert (await api.client.get("Pod", "p"))["metadata"]["annotations"] == {"zone": "a"}
+
+
+async def test_a_webhook_can_refuse_a_binding(api: Any, webhook: Answering) -> None:
+    await api.pod("p")
+    webhook.allowed = False
+    validating(api, webhook, "pods/binding")
+    with pytest.raises(ApiError, match="denied the request"):
+        await bind(api, "p")
+
+
+async def test_a_webhook_for_pods_is_not_asked_about_bindings(api: Any, webhook: Answering) -> None:
+    await api.pod("p")
+    validating(api, webhook, "pods")
+    await bind(api, "p")
+    assert webhook.calls == 0
+
+
+async def test_no_validating_webhook_is_called_if_a_match_condition_fails(api: Any, webhook: Answering) -> None:
+    validating(api, webhook, "pods", {"matchConditions": [{"name": "broken", "expression": "object.absent == 1"}]})
+    with pytest.raises(ApiError, match="no such key"):
+        await api.pod("p")
+    assert webhook.calls == 0
+
+
+async def test_a_validating_webhook_sees_the_allocated_address_and_a_denial_frees_it(api: Any) -> None:
+    addresses = []
+
+    class Seeing(Answering):
+        async def post(self, config: Any, body: bytes, timeout_s: float) -> bytes:
+            addresses.append(msgspec.json.decode(body)["request"]["object"]["spec"]["clusterIP"])
+            return await super().post(config, body, timeout_s)
+
+    webhook = Seeing()
+    webhook.allowed = False
+    validating(api, webhook, "services")
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": {"ports": [{"port": 80}]}}
+    with pytest.raises(ApiError, match="denied the request"):
+        await api.client.create(service)
+    webhook.allowed = True
+    service["spec"]["clusterIP"] = addresses[0]
+    assert (await api.client.create(service))["spec"]["clusterIP"] == addresses[0]
+
+
+async def test_a_review_names_the_requests_namespace_after_a_webhook_has_removed_it(api: Any) -> None:
+    seen = seeing(api, "pods", operations=({"op": "remove", "path": "/metadata/namespace"},))
+    (hooks,) = api.context.dynamic_admission
+    rule = {"operations": ["*"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
+    twice = [{**HOOK, "rules": [rule], "failurePolicy": "Ignore"}] * 2
+    hooks.take({MUTATING_WEBHOOKS.key("", "m"): {"metadata": {"name": "m"}, "webhooks": twice}})
+    with suppress(ApiError):  # the second patch finds nothing to remove
+        await api.pod("p")
+    assert [request.get("namespace") for request in seen] == ["default", "default"]
