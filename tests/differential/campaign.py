@@ -41,6 +41,29 @@ def prepare(kubernetes: Cluster, steersman: Cluster, corpus: Corpus) -> None:
         default_class = steersman.get(path).body
         metadata = {key: default_class["metadata"].get(key) for key in ("name", "annotations")}
         kubernetes.request("POST", path.rsplit("/", 1)[0], default_class | {"metadata": metadata})
+    _keep_parameters_watched(kubernetes)
+
+
+def _keep_parameters_watched(kubernetes: Cluster) -> None:
+    """Keep one policy with ConfigMaps as parameters. It matches no request.
+
+    When the last such policy is deleted, Kubernetes stops watching ConfigMaps, and later policies find no parameters.
+    """
+    rule = {"apiGroups": ["none.example.test"], "apiVersions": ["v1"], "resources": ["none"], "operations": ["CREATE"]}
+    metadata = {"name": "keep-parameters-watched"}
+    policy = {
+        "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"},
+        "matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": "true"}],
+    }
+    binding = {
+        "policyName": metadata["name"],
+        "paramRef": {"name": "none", "parameterNotFoundAction": "Allow"},
+        "validationActions": ["Warn"],
+    }
+    group = "/apis/admissionregistration.k8s.io/v1"
+    kubernetes.request("POST", f"{group}/validatingadmissionpolicies", {"metadata": metadata, "spec": policy})
+    kubernetes.request("POST", f"{group}/validatingadmissionpolicybindings", {"metadata": metadata, "spec": binding})
 
 
 def _is_published(cluster: Cluster, definition_spec: Json) -> bool:
