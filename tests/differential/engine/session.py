@@ -55,7 +55,7 @@ class Session:
             case "run":
                 response, observation = programs.run(self.cluster, self.namespace, **self._expand(step.body))
             case "again":
-                observation = {"noop": self._repeat_last_write()}
+                observation = self._repeat_last_write()
             case "pods":
                 kubelet.change_pods(self.cluster, self.namespace, **step.body)
             case "settle":
@@ -99,19 +99,19 @@ class Session:
                 break
         return response
 
-    def _repeat_last_write(self) -> str:
-        """Return "writes" if repeating the last write changes the resourceVersion every time."""
+    def _repeat_last_write(self) -> Json:
+        """Observe "writes" if repeating the last write changes the resourceVersion every time."""
         if self._last_write is None:
-            return "no-op"
+            return {"noop": "no-op"}
         for _ in range(NO_OP_ATTEMPTS):
             time.sleep(TIMESTAMP_RESOLUTION_S)
             before = self._send(Step("get", self._last_write.path))
             after = self._send(self._last_write)
             if not before.ok or not after.ok:
-                return "refused"
+                return {"noop": "refused", "message": after.body.get("message", "")}
             if before.body["metadata"].get("resourceVersion") == after.body["metadata"].get("resourceVersion"):
-                return "no-op"
-        return "writes"
+                return {"noop": "no-op", "message": " ".join(after.warnings)}
+        return {"noop": "writes"}
 
     def _remember(self, step: Step, response: Response) -> None:
         if not response.ok or step.verb == "watch":
