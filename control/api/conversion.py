@@ -100,24 +100,31 @@ async def to_stored(
     if conversion.is_storage_version:
         stored, warnings = conversion.pruned(document, previous, restores=restores)
         value = registry.encode(stored)
-        return Encoded(*value, value, warnings)
-    stored, warnings = conversion.pruned(
-        await conversion.to_storage(registry.copy(document)), previous, restores=restores
-    )
-    value = registry.encode(stored)
+        if previous is None or conversion.is_stored_as_served(previous):
+            return Encoded(*value, value, warnings)
+        stored = registry.copy(stored)  # it was read from another version, and may lack this version's defaults
+    else:
+        stored, warnings = conversion.pruned(
+            await conversion.to_storage(registry.copy(document)), previous, restores=restores
+        )
+        value = registry.encode(stored)
     (read_back,) = await conversion.from_storage([stored])
     return Encoded(*value, registry.encode(read_back), warnings)
 
 
-async def convert_version(document: Document, source: Resource, target: Resource) -> Document:
-    """Return a copy of a document in another version of its kind. Raises ApiError."""
+async def convert_version(document: Document, source: Resource, target: Resource, *, prune: bool = True) -> Document:
+    """Return a copy of a document in another version of its kind. Raises ApiError.
+
+    Without `prune`, a custom resource keeps its nulls and the fields that the target's schema lacks.
+    """
     document = registry.copy(document)
     if source is target:
         return document
     if source.conversion is not None:
         document = await source.conversion.to_storage(document)
     if isinstance(target.conversion, CustomConversion):
-        (document,) = await target.conversion.to_served([document])
+        convert = target.conversion.to_served if prune else target.conversion.to_served_unpruned
+        (document,) = await convert([document])
     elif target.conversion is not None:
         (document,) = await target.conversion.from_storage([document])
     return document

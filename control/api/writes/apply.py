@@ -114,6 +114,8 @@ class Applying(Change):
             document = codec.copy(result.document)  # a stored object is already normalized
         else:
             document = self._normalized(resource, result.document, config.document, config.warnings)
+        if subresource == "status" and document.get("status") is None and "status" not in live:
+            document.pop("status", None)  # null changes nothing here, so Kubernetes does not validate it
         if self._managed_fields.manager == lastapplied.KUBECTL:
             lastapplied.update_annotation(document, config.sent)
         config.warnings.extend(apply_hints.warnings(resource, config.document, result.previous_fields, document))

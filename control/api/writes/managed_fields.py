@@ -131,7 +131,8 @@ class ManagedFields:
                 others[api_version] = managedfields.Version(
                     other.shape,
                     convert=partial(conversion.convert_version, source=resource, target=other),
-                    convert_back=partial(conversion.convert_version, source=other, target=resource),
+                    convert_unpruned=partial(conversion.convert_version, source=resource, target=other, prune=False),
+                    convert_back=partial(conversion.convert_version, source=other, target=resource, prune=False),
                     replicas_path=other.ownership.replicas_path,
                 )
         return dataclasses.replace(resource.ownership, others=others)

@@ -69,10 +69,14 @@ class CustomConversion:
 
     async def to_served(self, documents: list[Document]) -> list[Document]:
         """Convert documents to this version and prune them, without setting defaults. Raises ApiError."""
-        served = await self._to_version(documents, self._api_version)
+        served = await self.to_served_unpruned(documents)
         for document in served:
             self._schema_of(self._api_version).prune(document, "", [], root=True)
         return served
+
+    async def to_served_unpruned(self, documents: list[Document]) -> list[Document]:
+        """Convert documents to this version, without pruning them or setting defaults. Raises ApiError."""
+        return await self._to_version(documents, self._api_version)
 
     async def to_storage(self, document: Document) -> Document:
         """Convert a document of this version to the storage version, without pruning it. Raises ApiError."""

@@ -36,12 +36,14 @@ class Version(NamedTuple):
 
     Attributes:
         convert: converts a document from the request's version to this version.
-        convert_back: converts a document from this version to the request's version.
+        convert_unpruned: the same, but keeps nulls and the fields that this version lacks.
+        convert_back: converts a document from this version to the request's version, without pruning it.
         replicas_path: the field that the scale subresource writes.
     """
 
     shape: Shape
     convert: Callable[[Document], Awaitable[Document]]
+    convert_unpruned: Callable[[Document], Awaitable[Document]]
     convert_back: Callable[[Document], Awaitable[Document]]
     replicas_path: tuple[str, ...] = ()
 
@@ -73,7 +75,7 @@ class Kind:
     def version(self, api_version: str) -> Version | None:
         """Return the request's version or another one. None means that the version is no longer served."""
         if api_version == self.api_version:
-            return Version(self.shape, _unconverted, _unconverted, self.replicas_path)
+            return Version(self.shape, _unconverted, _unconverted, _unconverted, self.replicas_path)
         return self.others.get(api_version)
 
     def writable(self, fields: Fields, subresource: str) -> Fields:

@@ -84,7 +84,7 @@ async def differences_by_version(
     for api_version in api_versions(entries, but=kind.api_version):
         version = kind.version(api_version)
         if version is not None:
-            before, after = await version.convert(old), await version.convert(new)
+            before, after = await version.convert_unpruned(old), await version.convert_unpruned(new)
             differences[api_version] = _writable_difference(kind, version.shape, before, after, subresource)
     return differences
 

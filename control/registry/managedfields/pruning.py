@@ -33,17 +33,22 @@ async def prune(kind: Kind, merged: Document, config: Document, previous: Entry,
     if previous["apiVersion"] == kind.api_version:
         previous_fields = _without_configured_structs(shape, previous_fields, config)
     previous_fields = with_structs(shape, previous_fields)
-    converted = await version.convert(merged)
+    converted = await version.convert_unpruned(merged)
 
     # Remove everything that the manager applied last time, and then restore the fields that still have an owner.
     pruned = await version.convert_back(without_fields(shape, converted, previous_fields))
+    remaining: Fields = {}
     for api_version, owned_fields in _fields_by_version(owners, first=previous["apiVersion"]).items():
         owner_version = kind.version(api_version)
         if owner_version is not None:
             pruned = await _restore_owned(owner_version, merged, pruned, owned_fields)
+            # Collect them after each version, because the next one may lack some of these fields.
+            restored = await version.convert_unpruned(pruned)
+            remaining = fieldset.union(remaining, _fields_and_structs(shape, restored))
+            if api_version != previous["apiVersion"]:
+                remaining = fieldset.union(remaining, with_structs(shape, _unknown_fields(shape, restored)))
 
     # Of the fields that are still missing, remove only those that the manager applied last time.
-    remaining = _fields_and_structs(shape, await version.convert(pruned))
     missing = fieldset.difference(_fields_and_structs(shape, converted), remaining)
     abandoned = fieldset.intersection(missing, previous_fields)
     return await version.convert_back(without_fields(shape, converted, abandoned))
@@ -62,7 +67,7 @@ async def _restore_owned(version: Version, merged: Document, pruned: Document, o
     """Return `pruned` with the fields of `merged` that have an owner in this version."""
     shape = version.shape
     converted = await version.convert(merged)
-    remaining = _fields_and_structs(shape, await version.convert(pruned))
+    remaining = _fields_and_structs(shape, await version.convert_unpruned(pruned))
     retained = fieldset.union(remaining, with_structs(shape, owned_fields))
     unowned = fieldset.difference(_fields_and_structs(shape, converted), retained)
     return await version.convert_back(without_fields(shape, converted, unowned))
@@ -111,6 +116,21 @@ def with_structs(shape: Shape, fields: Fields) -> Fields:
 
 def _fields_and_structs(shape: Shape, document: Document) -> Fields:
     return with_structs(shape, fields_of(shape, document))
+
+
+def _unknown_fields(shape: Shape, value: Any) -> Fields:
+    """Return the untracked fields of a value, such as those of another version. The structs around them must stay."""
+    if type(value) is not shape.container:
+        return {}
+    if shape.kind in (LIST, SET):
+        return {shape.stored_element(item): node for item in value if (node := _unknown_fields(shape.item, item))}
+    result: Fields = {}
+    for name, child in value.items():
+        if shape.kind == OBJECT and shape.fields[name] is None:
+            result[f"f:{name}"] = MEMBER
+        elif node := _unknown_fields(shape.child(name), child):
+            result[f"f:{name}"] = node
+    return result
 
 
 def without_fields(shape: Shape, document: Document, fields: Fields) -> Document:

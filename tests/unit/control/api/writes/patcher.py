@@ -53,9 +53,10 @@ class Patcher:
         subresource: str = "",
         client: str = "",
         dry_run: bool = False,
+        api_version: str = "",
     ) -> Any:
         request = pb.PatchRequest(
-            type=pb.Type(kind=kind),
+            type=pb.Type(api_version=api_version, kind=kind),
             namespace="" if kind in ("ClusterRole", "Namespace") else "default",
             name=name,
             format=FORMATS[patch_type],

@@ -60,6 +60,35 @@ def define_widgets(cluster: Patcher, **properties: Any) -> None:
     registry.set_custom(kinds_of({"spec": spec}))
 
 
+def define_versions(cluster: Patcher, storage: str = "v1", **properties_by_version: Any) -> None:
+    """Define Widget with a status subresource, and with other fields of the spec in each version."""
+    versions = []
+    for name, properties in properties_by_version.items():
+        spec_schema = {"type": "object", "properties": properties}
+        status_schema = {"type": "object", "properties": {"a": STRING}}
+        schema = {"type": "object", "properties": {"spec": spec_schema, "status": status_schema}}
+        versions.append(
+            {
+                "name": name,
+                "served": True,
+                "storage": name == storage,
+                "schema": {"openAPIV3Schema": schema},
+                "subresources": {"status": {}},
+            }
+        )
+    names = {"plural": "widgets", "kind": "Widget"}
+    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": versions}
+    cluster.api.context.registry.set_custom(kinds_of({"spec": spec}))
+
+
+def widget_v2(**spec: Any) -> dict[str, Any]:
+    return manifest("example.com/v2", "Widget", spec=spec)
+
+
+async def apply_in_version(cluster: Patcher, document: dict[str, Any], manager: str = "m", **more: Any) -> Any:
+    return await cluster.apply(document, manager, api_version=document["apiVersion"], **more)
+
+
 # --- empty values and null ---
 
 
@@ -206,6 +235,54 @@ async def test_emptying_an_object_stores_it_empty_with_a_warning(cluster: Patche
     result = await cluster.apply(widget(limits={}))
     assert result["spec"] == {"limits": {}}
     assert cluster.warnings[0].startswith("spec.limits: this apply removes the field's last contents")
+
+
+async def test_emptying_an_object_in_another_version_stores_it_empty_with_a_warning(cluster: Patcher) -> None:
+    define_versions(cluster, v1={"a": STRING}, v2={"a": STRING})
+    await apply_in_version(cluster, widget(a="1"))
+    result = await apply_in_version(cluster, widget_v2())
+    assert result["spec"] == {}
+    assert cluster.warnings[0].startswith("spec: this apply removes the field's last contents")
+
+
+async def test_an_apply_keeps_a_field_that_the_version_of_the_last_apply_lacks(cluster: Patcher) -> None:
+    define_versions(cluster, v1={"a": STRING, "b": STRING}, v2={"a": STRING})
+    await apply_in_version(cluster, widget_v2(a="1"))
+    result = await apply_in_version(cluster, widget(b="2"))
+    assert result["spec"] == {"b": "2"}
+
+
+async def test_pruning_handles_fields_that_another_owners_version_lacks(cluster: Patcher) -> None:
+    define_versions(cluster, v1={"a": STRING, "kept": STRING, "omitted": STRING}, v2={"a": STRING})
+    await apply_in_version(cluster, widget_v2(a="1"), "other")
+    await apply_in_version(cluster, widget(kept="2", omitted="3"))
+    result = await apply_in_version(cluster, widget(kept="2"))
+    assert result["spec"] == {"a": "1", "kept": "2"}
+
+
+async def test_null_conflicts_with_an_owner_of_another_version(cluster: Patcher) -> None:
+    define_versions(cluster, v1={"a": STRING}, v2={"a": STRING})
+    await apply_in_version(cluster, widget_v2(a="1"), "other")
+    with pytest.raises(ApiError, match='conflict with "other"'):
+        await apply_in_version(cluster, widget(a=None))
+
+
+async def test_a_null_status_is_accepted_if_the_object_has_no_status(cluster: Patcher) -> None:
+    define_versions(cluster, v1={"a": STRING})
+    await apply_in_version(cluster, widget(a="1"))
+    result = await apply_in_version(cluster, manifest("example.com/v1", "Widget", status=None), subresource="status")
+    assert "status" not in result
+
+
+async def test_a_status_write_returns_the_defaults_of_a_new_storage_version(cluster: Patcher) -> None:
+    versions = {"v1": {"a": STRING}, "v2": {"a": STRING, "b": {**STRING, "default": "d"}}}
+    define_versions(cluster, "v1", **versions)
+    await apply_in_version(cluster, widget(a="1"))
+    define_versions(cluster, "v2", **versions)
+    result = await apply_in_version(
+        cluster, manifest("example.com/v2", "Widget", status={"a": "1"}), subresource="status"
+    )
+    assert result["spec"] == {"a": "1", "b": "d"}
 
 
 async def test_true_replaces_1_in_a_field_without_a_schema(cluster: Patcher) -> None:

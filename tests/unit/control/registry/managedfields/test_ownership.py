@@ -52,7 +52,7 @@ async def back_to_v2(document: Any) -> Any:
     return renamed(document, "x/v2")
 
 
-KIND = Kind("x/v2", shape("count"), others={"x/v1": Version(shape("size"), to_v1, back_to_v2)})
+KIND = Kind("x/v2", shape("count"), others={"x/v1": Version(shape("size"), to_v1, to_v1, back_to_v2)})
 
 
 def entry(manager: str, operation: str, fields: Any, version: str = "x/v1") -> Any:
