@@ -38,4 +38,5 @@ def run(cluster: Cluster, namespace: str, pipeline: list[list[str]], stdin: Json
         if result.returncode:
             return Response(FAILED), {"code": FAILED, "message": result.stderr}
         output = result.stdout
-    return Response(200), {"code": 200, "output": output.splitlines() if pipeline[-1][0] == "kubectl" else []}
+    lines = output.splitlines() if pipeline[-1][0] == "kubectl" else []
+    return Response(200), {"code": 200, "output": lines, "message": result.stderr}

@@ -107,6 +107,7 @@ class Session:
             time.sleep(TIMESTAMP_RESOLUTION_S)
             before = self._send(Step("get", self._last_write.path))
             after = self._send(self._last_write)
+            self._await_controllers(self._last_write, after)
             if not before.ok or not after.ok:
                 return {"noop": "refused", "message": after.body.get("message", "")}
             if before.body["metadata"].get("resourceVersion") == after.body["metadata"].get("resourceVersion"):
