@@ -35,8 +35,9 @@ class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     ends_sequence: bool = False
 
     def matches(self, difference: Difference, steps: list[Step]) -> bool:
+        paths = difference.field, _OBJECT_IN_REVIEW.sub("", difference.field)
         return bool(
-            re.fullmatch(self.field, _OBJECT_IN_REVIEW.sub("", difference.field))
+            any(re.fullmatch(self.field, path) for path in paths)
             and re.fullmatch(self.verb, difference.verb)
             and re.fullmatch(self.resource, difference.resource)
             and re.fullmatch(self.kubernetes, json.dumps(difference.kubernetes))
