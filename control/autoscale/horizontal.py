@@ -138,12 +138,11 @@ def evaluate(
     if current > high or current < low:
         bounded = decide(current, current, (low, high), (), (), now)
         side = "above Spec.MaxReplicas" if current > high else "below Spec.MinReplicas"
-        limited = Condition("ScalingLimited", *bounded.limited)
         return Outcome(
             bounded.replicas,
             bounded.replicas,
             f"Current number of replicas {side}",
-            conditions=(_rescale_condition(bounded.replicas), limited),
+            conditions=(_rescale_condition(bounded.replicas),),
             history=_updated_history(history, current, bounded.replicas, now, *rules_of(autoscaler)),
         )
     proposals, metrics, problems = _proposals(autoscaler, scale, measured, now)
@@ -151,8 +150,9 @@ def evaluate(
     if best is None or (problems and best.replicas < current):
         # Do not scale down: the unavailable metric might need these pods.
         active = Condition("ScalingActive", False, *_inactive(problems))
+        desired = autoscaler.status.desired_replicas
         return Outcome(
-            None, current, metrics=metrics, conditions=(GOT_SCALE, active), problems=problems, history=history
+            None, desired, metrics=metrics, conditions=(GOT_SCALE, active), problems=problems, history=history
         )
     active = Condition(
         "ScalingActive",

@@ -140,3 +140,16 @@ def test_without_behavior_scaling_up_doubles_or_makes_four(behavior: Any, replic
     """As Kubernetes' controller has it; the defaults of `behavior` add four."""
     outcome = evaluate(autoscaler(behavior=behavior), Scale(1, 1), [use(9_000)], History(), NOW)
     assert (outcome.replicas, conditions(outcome)["ScalingLimited"]) == (replicas, (True, "ScaleUpLimit"))
+
+
+@pytest.mark.parametrize("earlier", [0, 5])
+def test_without_metrics_the_last_desired_count_stays(earlier: int) -> None:
+    document = autoscaler().to_dict() | {"status": {"desiredReplicas": earlier}}
+    missing = Measurement(problem="no metrics returned")
+    outcome = evaluate(HorizontalPodAutoscaler.from_dict(document), Scale(3, 3), [missing], History(), NOW)
+    assert (outcome.replicas, outcome.desired) == (None, earlier)
+
+
+def test_a_return_to_the_bounds_sets_no_condition_about_recommendations() -> None:
+    outcome = evaluate(autoscaler(), Scale(500, 500), [use(900)], History(), NOW)
+    assert conditions(outcome) == {"AbleToScale": (True, "SucceededRescale")}
