@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 import msgspec
@@ -135,14 +136,11 @@ def last_failures(pods: Iterable[Pod], job: Job, excluded: set[int]) -> dict[int
 def next_indexes(
     job: Job, count: int, taken: set[int], failures: Mapping[int, Pod], now: dt.datetime
 ) -> tuple[list[int], float | None]:
-    """Return up to `count` of the lowest free indexes, and the seconds until a skipped index's back-off ends."""
+    """Return those of the `count` lowest free indexes that may start now, and the seconds until the next one may."""
     indexes: list[int] = []
     soonest: float | None = None
-    for index in range(job.spec.completions or 0):
-        if len(indexes) == count:
-            break
-        if index in taken:
-            continue
+    free = (index for index in range(job.spec.completions or 0) if index not in taken)
+    for index in islice(free, count):
         if (last := failures.get(index)) is not None:
             wait = policies.backoff_remaining(sum(next_failures(last, job)), policies.ended_at(last), now)
             if wait > 0:

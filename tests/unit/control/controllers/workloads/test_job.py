@@ -417,3 +417,10 @@ def test_job_that_ends_while_suspended_gets_a_start_time(now: Any) -> None:
         {"startTime": None, "succeeded": 1, "conditions": [{"type": "Suspended", "status": "True"}]}, suspend=True
     )
     assert status_of(reconcile(View(suspended), now))["startTime"] == rfc3339(now)
+
+
+def test_an_index_in_back_off_keeps_its_place(now: Any) -> None:
+    spec = indexed(backoffLimitPerIndex=1, backoffLimit=2**31 - 1, parallelism=1)
+    failed = job_pod("fresh", "Failed", index=0, at="2026-01-01T11:59:57Z", annotations={FAILURES: "0"})
+    result = reconcile(View(job({"failedIndexes": ""}, **spec), (failed,)), now)
+    assert (of(result, Create), result.requeue_after) == ([], 7.0)
