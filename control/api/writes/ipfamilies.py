@@ -31,6 +31,8 @@ def is_unchanged(spec: Spec, old: Spec) -> bool:
 
     Such a Service does not gain a family just because the cluster has become dual stack.
     """
+    if _allows_any_family(old) and not _allows_any_family(spec):
+        return False  # its families were never checked against the cluster's
     fields = ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")
     return bool(old.get("ipFamilies")) and all(spec.get(name) == old.get(name) for name in fields)
 

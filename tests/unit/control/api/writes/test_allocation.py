@@ -223,3 +223,10 @@ async def test_a_service_cidr_may_not_overlap_the_pod_range(api):
 async def test_an_ipv6_service_cidr_in_an_ipv4_cluster_gets_a_warning(api, caplog):
     await api.client.create(service_cidr("six", "2001:db8::/64"))
     assert "has no effect: this cluster has no IPv6" in caplog.text
+
+
+async def test_a_headless_service_that_gains_a_selector_needs_the_families_of_the_cluster(api):
+    await api.client.create(service("h", clusterIP="None"))
+    with pytest.raises(ApiError) as refused:
+        await api.client.patch("services", "h", {"spec": {"selector": {"app": "web"}}}, "default", format="merge")
+    assert [cause.field for cause in refused.value.causes] == ["spec.ipFamilyPolicy", "spec.ipFamilies[1]"]
