@@ -80,8 +80,9 @@ class Deletion(Write):
             await webhooks.validate(request, view, self._webhook_responses)
         return request.warnings
 
-    def touch(self, document: dict[str, Any]) -> None:
-        """Let a subclass modify the object's final or terminating state."""
+    def touch(self, document: dict[str, Any]) -> bool:  # noqa: ARG002 - for evictions
+        """Let a subclass modify the object's final or terminating state. Return whether it did."""
+        return False
 
     async def plan(self) -> Plan:
         context, request, resource = self._context, self._request, self._resource
@@ -110,11 +111,11 @@ class Deletion(Write):
         if deletion.warning:
             warnings.append(deletion.warning)
         outcome = pb.WriteResponse.DELETED if deletion.remove else pb.WriteResponse.DELETING
-        if not deletion.remove and deletion.document == old:
+        is_touched = self.touch(deletion.document)
+        if not (deletion.remove or is_touched) and deletion.document == old:
             (state,) = await conversion.states(resource, (current,))
             message = object_of_kv(resource, state)
             return Plan((), lambda _: pb.WriteResponse(object=message, outcome=outcome, warnings=warnings))
-        self.touch(deletion.document)
         value, splice = registry.encode(deletion.document)
         served = (value, splice)
         if not resource.served_as_stored:

@@ -98,8 +98,8 @@ class Eviction(Deletion):
             await webhooks.validate(request, view, self._webhook_responses)
         return request.warnings
 
-    def touch(self, pod: Document) -> None:
-        """Record in the pod's status why it is evicted."""
+    def touch(self, pod: Document) -> bool:
+        """Record in the pod's status why it is evicted, unless an earlier eviction has."""
         now = rfc3339(self._context.clock.now())
         condition = {
             "type": "DisruptionTarget",
@@ -110,8 +110,12 @@ class Eviction(Deletion):
             "lastTransitionTime": now,
         }
         status = pod.setdefault("status", {})
+        for other in status.get("conditions", ()):
+            if all(other.get(key) == condition[key] for key in ("type", "status", "reason")):
+                return False
         others = [other for other in status.get("conditions", ()) if other.get("type") != condition["type"]]
         status["conditions"] = [*others, condition]
+        return True
 
 
 def _covers(budget: Document, pod: Document) -> bool:

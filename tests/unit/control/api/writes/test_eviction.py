@@ -184,3 +184,19 @@ async def test_refusal_says_why_the_budget_could_not_be_computed(api: Any) -> No
     refused = await evict(api, "ready")
     assert refused is not None
     assert refused.causes[0].message.endswith("failed sync: found no controllers")
+
+
+async def test_evicting_a_terminating_pod_marks_it_as_disrupted(api: Any) -> None:
+    await running(api, "web")
+    await api.client.delete("pods", "web", "default")
+    assert await evict(api, "web") is None
+    pod = await api.client.get("pods", "web", "default")
+    assert "DisruptionTarget" in {condition["type"] for condition in pod["status"]["conditions"]}
+
+
+async def test_a_repeated_eviction_writes_nothing(api: Any) -> None:
+    await running(api, "web")
+    await evict(api, "web")
+    evicted = await api.client.get("pods", "web", "default")
+    assert await evict(api, "web") is None
+    assert await api.client.get("pods", "web", "default") == evicted
