@@ -456,6 +456,8 @@ class Scheduler:
                 self.nodes.remove(queued.pod.uid)
             self.queue.remove(queued.pod.uid)
             return
+        message = f"Binding rejected: {error.message}"
+        self._recorder.record(_reference(queued.pod), "Warning", "FailedScheduling", message, cause=queued.pod.revision)
         self.nodes.remove(queued.pod.uid)
         self.queue.failed(queued)
         self._requeue(ClusterEvent.POD_REMOVED)

@@ -23,6 +23,7 @@ from control.api.webhooks.cel_variables import values_of
 from control.api.webhooks.matching import Mutator, matching_resource
 from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
+from control.registry.kinds import core
 from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
 from control.registry.patches import json_patch
 from control.registry.policies.compiled import CompiledPolicy, compile_policy
@@ -216,7 +217,7 @@ class Policies:
 
 def _patched(request: Request, patch_type: str, patch: Any) -> Document:
     """Apply a mutation to the request's object, and return the result. Raises ValueError if it does not apply."""
-    resource = registry.SCALES if request.subresource == "scale" else request.resource
+    resource = {"scale": registry.SCALES, "binding": core.BINDINGS}.get(request.subresource, request.resource)
     try:
         if patch_type == "JSONPatch":
             document = json_patch(registry.copy(request.subject), patch)

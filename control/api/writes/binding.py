@@ -1,7 +1,7 @@
 """The pods/binding subresource, through which a scheduler assigns a pod to a node.
 
 A binding sets the pod's `spec.nodeName`. The registry rejects a binding for a pod that is already bound. Webhooks and
-policies see the Binding. The built-in admission plug-ins do not, because the pod was admitted at its creation.
+policies see the Binding, and can add annotations to the pod through it.
 """
 
 from __future__ import annotations

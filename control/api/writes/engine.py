@@ -49,6 +49,8 @@ log = logging.getLogger(__name__)
 
 # Attempts per write; this many conflicts in a row mean that a client writes the object in a tight loop.
 MAX_PLANS = 16
+# After this long, a round commits the plans that it has, so that slow webhooks cannot time out a whole batch.
+MAX_PLANNING_S = 2.0
 # Every write in a namespace with a quota changes a key under this prefix. Conflicts on these keys are exempt from
 # MAX_PLANS: one write wins each conflict, so the writes as a whole make progress.
 CONTENDED_PREFIX = "/allocations/quotas/"
@@ -171,9 +173,14 @@ class _Run:
         plans: list[tuple[int, Plan]] = []
         unconfirmed: list[tuple[int, Outcome]] = []
         planned_revision = self._context.store.revision
-        time_slice = TimeSlice(self._context.clock)
+        clock = self._context.clock
+        time_slice = TimeSlice(clock)
+        deadline = clock.monotonic() + MAX_PLANNING_S
         try:
             for position in self.waiting:
+                if plans and clock.monotonic() > deadline:
+                    next_round.append(position)
+                    continue
                 # Yield to other tasks; if earlier plans become outdated, their preconditions fail.
                 await time_slice.yield_if_due()
                 write = self._writes[position]

@@ -579,3 +579,27 @@ async def test_a_review_names_the_requests_namespace_after_a_webhook_has_removed
     with suppress(ApiError):  # the second patch finds nothing to remove
         await api.pod("p")
     assert [request.get("namespace") for request in seen] == ["default", "default"]
+
+
+async def test_a_policy_can_annotate_a_pod_through_its_binding(api: Any) -> None:
+    await api.pod("p")
+    rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods/binding"]}
+    annotate = merging("Object{metadata: Object.metadata{annotations: {'node': object.target.name}}}")
+    changing(api, annotate, matchConstraints={"resourceRules": [rule]})
+    await bind(api, "p")
+    assert (await api.client.get("Pod", "p"))["metadata"]["annotations"] == {"node": "node-1"}
+
+
+async def test_a_batch_commits_its_first_writes_while_a_slow_webhook_delays_the_others(api: Any) -> None:
+    stored_at_each_call = []
+
+    class Slow(Answering):
+        async def post(self, config: Any, body: bytes, timeout_s: float) -> bytes:
+            api.clock.advance(10)
+            stored_at_each_call.append(len(await api.keys(REGISTRY.find(kind="ConfigMap").prefix)))
+            return await super().post(config, body, timeout_s)
+
+    validating(api, Slow(), "configmaps")
+    documents = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}} for name in "abc"]
+    await api.client.batch([api.client.create_request(document, "default") for document in documents])
+    assert stored_at_each_call == [0, 1, 2]
