@@ -29,7 +29,10 @@ def _next_update(subject: Subject, live: Json) -> Step:
     roll = rng.random()
     if roll < 0.2 and subject.has_writable_status:
         status = subject.random_status().get("status") or {}
-        edits = [setting(["status", key], value) for key, value in status.items()]
+        if isinstance(status, dict):
+            edits = [setting(["status", key], value) for key, value in status.items()]
+        else:
+            edits = [setting(["status"], status)]
         if rng.random() < 0.3:  # the server must ignore this one
             edits.append(editor.edit(live))
         return Step("edit", f"{subject.path}/status", edits)
