@@ -61,13 +61,34 @@ class Connection(asyncio.Protocol):
             head = self._buffer[:end].lower()
             position = head.find(b"content-length: ")
             length = int(head[position + 16 :].split(b"\r", 1)[0]) if position >= 0 else 0
+            if b"transfer-encoding: chunked" in head:
+                self._read_chunks(end + 4)
+                return
             self._head, self._need = end + 4, end + 4 + length
         if len(self._buffer) >= self._need:
-            answer = int(self._buffer[9:12]), bytes(memoryview(self._buffer)[self._head : self._need])
-            self._buffer, self._need = self._buffer[self._need :], -1
-            waiting, self._waiting = self._waiting, None
-            if waiting is not None and not waiting.done():
-                waiting.set_result(answer)
+            self._finish(bytes(memoryview(self._buffer)[self._head : self._need]), self._need)
+
+    def _read_chunks(self, position: int) -> None:
+        """Finish a chunked response, if all of it has arrived. Kubernetes sends larger bodies that way."""
+        chunks = []
+        while (line_end := self._buffer.find(b"\r\n", position)) >= 0:
+            size = int(self._buffer[position:line_end], 16)
+            start = line_end + 2
+            position = start + size + 2
+            if position > len(self._buffer):
+                return
+            if not size:
+                self._finish(b"".join(chunks), position)
+                return
+            chunks.append(self._buffer[start : start + size])
+
+    def _finish(self, body: bytes, end: int) -> None:
+        """Deliver the response that ends at this position of the buffer."""
+        status = int(self._buffer[9:12])
+        self._buffer, self._need = self._buffer[end:], -1
+        waiting, self._waiting = self._waiting, None
+        if waiting is not None and not waiting.done():
+            waiting.set_result((status, body))
 
     def ask(self, request: bytes) -> Awaitable[tuple[int, bytes]]:
         """Send a request; await its status and body."""
