@@ -5,7 +5,8 @@ that builds the response. Every operation names the revision that it expects its
 plan that is based on an outdated state. The engine then plans the write again. The exception is a request with a stale
 resourceVersion, where the caller must resolve the conflict.
 
-The writes of a batch are committed together. Writes that touch the same key take turns, in the order of the batch.
+The writes of a batch are committed together, unless planning them takes longer than `MAX_PLANNING_S`.
+Writes that touch the same key take turns, in the order of the batch.
 Separate requests that conflict on a key also take turns, so that many concurrent writers of one object all succeed.
 
 Invariants:
@@ -160,7 +161,7 @@ class _Run:
         self.contested = ""
 
     async def round(self) -> None:
-        """Plan each waiting write that shares no key with an earlier write, and commit the plans together."""
+        """Plan the waiting writes that share no key with an earlier write, until the deadline, and commit the plans."""
         leadership = self._context.leadership
         if not leadership.is_self:
             for position in self.waiting:
