@@ -38,7 +38,8 @@ class Call:
         if self._welcomed:
             await asyncio.Event().wait()  # the writer notices the end first
         self._welcomed = True
-        return node_pb2.GatewayMessage(welcome=node_pb2.Welcome(lease_seconds=8.0, heartbeat_seconds=0.001))
+        heartbeat_s = 0.001 if self._ends else 3600.0  # a call that stays must not time out, although it is silent
+        return node_pb2.GatewayMessage(welcome=node_pb2.Welcome(lease_seconds=36_000.0, heartbeat_seconds=heartbeat_s))
 
     async def code(self) -> grpc.StatusCode:
         await self._finished.wait()
