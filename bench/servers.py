@@ -70,7 +70,7 @@ class Connection(asyncio.Protocol):
 
     def _read_chunks(self, position: int) -> None:
         """Finish a chunked response, if all of it has arrived. Kubernetes sends larger bodies that way."""
-        chunks = []
+        chunks: list[bytearray] = []
         while (line_end := self._buffer.find(b"\r\n", position)) >= 0:
             size = int(self._buffer[position:line_end], 16)
             start = line_end + 2

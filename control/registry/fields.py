@@ -5,7 +5,6 @@ Every kind supports metadata.name and metadata.namespace. `Resource.selectable` 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -33,9 +32,6 @@ _EXTENSIONS: Final = frozenset(
         ("volumeattachments.storage.k8s.io", "spec.nodeName"),
     )
 )
-# A term as Kubernetes needs it: no spaces around the field or the value, and a backslash before special characters.
-_STRICT_TERM: Final = r"[^\s,=!\\]++(?:!=|==|=)(?!\s)(?:\\[\\,=]|[^\\,=])*+(?<!\s)"
-_STRICT_SELECTOR: Final = re.compile(rf"(?:,|{_STRICT_TERM}(?![^,]))*+")
 _FALLBACK_FIELDS: Final[Mapping[tuple[str, str], str]] = {  # read when the value is empty
     ("Event", "source"): "reportingComponent",
 }
@@ -71,12 +67,23 @@ def warnings(resource: Resource, text: str) -> list[str]:
         for requirement in parse_fields(text).requirements
         if (resource.qualified, requirement.key) in _EXTENSIONS
     ]
-    if not _STRICT_SELECTOR.fullmatch(text):
+    if not _is_strict(text):
         messages.append(
             "Kubernetes refuses or misreads this field selector: remove the spaces around its fields and values, "
             "and put a backslash before each = and backslash in a value"
         )
     return messages
+
+
+def _is_strict(text: str) -> bool:
+    """Whether a selector has no spaces around its fields and values, and escapes all special characters."""
+    for escape in ("\\\\", "\\,", "\\="):
+        text = text.replace(escape, "x")
+    for term in text.replace("!=", "=").split(","):
+        field, _, value = term.replace("==", "=", 1).partition("=")
+        if field != field.strip() or value != value.strip() or "=" in value or "\\" in value:
+            return False
+    return True
 
 
 def extract(resource: Resource, document: Mapping[str, Any]) -> dict[str, str]:

@@ -71,7 +71,7 @@ def _address(separator: str) -> Check:
     return lambda text: separator in text and "%" not in text and parses(text)
 
 
-_LEADING_ZEROS: Final = re.compile(r"\b0+(?=[0-9a-fA-F])")
+_LEADING_ZEROS: Final = re.compile(r"\b0{1,64}(?=[0-9a-fA-F])")
 
 
 def _with_leading_zeros(check: Check) -> Check:
