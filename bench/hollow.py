@@ -26,7 +26,6 @@ from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
 from node.controlplane.session import ControlPlane, Handler, Lease
-from node.events import EventRecorder
 from node.host.isolation import keep_running
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.transport import PATIENT_OPTIONS
@@ -34,6 +33,7 @@ from steersman.types import PartialObject, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.eventloop import EventLoop
+from steersman_common.kubelet.events import EventRecorder
 from steersman_common.limits import allow_all_open_files
 
 START_S: Final = 0.2  # the simulated startup time of a pod

@@ -148,3 +148,28 @@ def _raise_to(total: Amounts, minimum: Amounts) -> Amounts:
         if name not in total or total[name] < amount:
             total[name] = amount
     return total
+
+
+def effective_limit(container: Container, resource: str) -> Decimal:
+    """The limit of a resource; 0 when there is none."""
+    return quantity.parse(limits_of(container).get(resource, 0))
+
+
+def pod_totals(pod: Pod) -> ResourceRequirements:
+    """Return the pod's total requests and enforced limits, for its status."""
+    requests = as_integers(total_requests(pod))
+    return ResourceRequirements(requests=_rendered(requests), limits=_rendered(enforced_limits(pod)))
+
+
+def _rendered(amounts: dict[str, int]) -> dict[str, str | int]:
+    return {name: quantity.canonical(quantity.render(name, amounts[name])) for name in sorted(amounts)}
+
+
+def enforced_limits(pod: Pod) -> dict[str, int]:
+    """Return the total limits that are set for the pod itself, or for every one of its containers."""
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    return {
+        name: limit
+        for name, limit in as_integers(total_limits(pod)).items()
+        if limit and (name in limits_of(pod.spec) or all(effective_limit(container, name) for container in containers))
+    }

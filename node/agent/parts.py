@@ -23,7 +23,6 @@ from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
 from node.devices.allocator import DeviceAllocator
 from node.devices.registry import DeviceRegistry
-from node.events import EventRecorder
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
 from node.inspection.measurements import Meter
@@ -65,6 +64,7 @@ from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
+from steersman_common.kubelet.events import EventRecorder
 
 SPARE_STARTS = 2  # concurrent pod starts beyond one per core, to use the CPU while other starts wait
 CONCURRENT_PULLS = 32  # most pulls only wait for a registry and must not block the others; the runtime limits downloads

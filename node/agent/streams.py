@@ -9,7 +9,6 @@ attached container keeps running.
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
 import logging
 import socket
 from collections.abc import AsyncIterator, Callable
@@ -23,8 +22,6 @@ import grpc.aio
 from node.host.connections import DialError, dial
 from node.inspection.server import InspectionError, InspectionServer
 from node.metrics.pages import Pages
-from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
-from node.pods.status import default_waiting_state
 from node.runtime.interface import (
     Attachment,
     ContainerKey,
@@ -37,10 +34,12 @@ from node.runtime.interface import (
 )
 from node.volumes.transfer.streams import VolumeStreams
 from steersman._streamframes import FRAME_BYTES, POD_STARTING, FrameQueue, let_fill
-from steersman.clock import Clock, parse_time
+from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
 from steersman_common.cancellation import cancel_all
+from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
+from steersman_common.kubelet.streams import RefusedError, log_instance, log_start, log_stream, no_previous_instance
 
 log = logging.getLogger(__name__)
 
@@ -51,19 +50,9 @@ DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 FIRST_SIZE_S = 0.25
 
 LOOPBACK = ("127.0.0.1", "::1")
-STREAMS: dict[str, Stream | None] = {"": None, "All": None, "Stdout": "stdout", "Stderr": "stderr"}
-_WAITING = {"ErrImagePull": "image can't be pulled", "ImagePullBackOff": "trying and failing to pull image"}
 
 Frame = streams_pb2.StreamFrame
 Lookup = Callable[[str, str], tuple[Pod, PodLocal] | None]
-
-
-class RefusedError(Exception):
-    """The request cannot be served."""
-
-    def __init__(self, code: int, reason: str, message: str, cause: str = "") -> None:
-        super().__init__(message)
-        self.frame = Frame(refused=Frame.Refused(code=code, reason=reason, message=message, cause=cause))
 
 
 def choose_container(pod: Pod, name: str) -> str:
@@ -81,32 +70,18 @@ def choose_container(pod: Pod, name: str) -> str:
     return name
 
 
-def _waiting_error(pod: Pod, name: str, reason: str) -> RefusedError:
-    message = f'container "{name}" in pod "{pod.name}" is waiting to start: {_WAITING.get(reason, reason)}'
-    cause = POD_STARTING if reason in ("ContainerCreating", "PodInitializing") else ""
-    return RefusedError(400, "BadRequest", message, cause)
-
-
 def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: bool) -> int:
     """Return the attempt number of the container instance whose log is requested.
 
     Raises:
         RefusedError: the container has not started yet, or has no previous instance.
     """
-    if state is None:
-        raise _waiting_error(pod, name, default_waiting_state(pod).reason)
-    if previous:
-        container_id = state.last.container_id if state.last is not None else ""
-    elif isinstance(state.state, Waiting):
-        container_id = state.last.container_id if state.last is not None else ""
-        if not container_id:
-            raise _waiting_error(pod, name, state.state.reason)
-    else:
-        container_id = state.container_id
+    container_id = log_instance(pod, name, state, previous=previous)
+    assert state is not None
     for attempt in range(state.attempt, max(-1, state.attempt - 3), -1):
         if container_id.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):
             return attempt
-    raise RefusedError(400, "BadRequest", f'previous terminated container "{name}" in pod "{pod.name}" not found')
+    raise no_previous_instance(pod, name)
 
 
 class _Peer:
@@ -330,17 +305,13 @@ class StreamServer:
     async def _logs(self, request: streams_pb2.LogsRequest, peer: _Peer) -> None:
         pod, name, state = self._find(request.namespace, request.pod, request.container)
         attempt = log_attempt(pod, name, state, previous=request.previous)
-        if request.stream not in STREAMS:
-            raise RefusedError(
-                400, "BadRequest", f"stream {request.stream!r} is not supported: use All, Stdout or Stderr"
-            )
         key = ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt)
         path = str(log_directory(self._logs_root, key) / f"{attempt}.log")
         options = LogOptions(
             follow=request.follow and not request.previous,
             tail_lines=request.tail_lines if request.HasField("tail_lines") else None,
-            since=self._since(request),
-            stream=STREAMS[request.stream],
+            since=log_start(request, self._clock.now()),
+            stream=log_stream(request),
         )
         await peer.send(Frame(stdout=b""))  # confirm the request at once, even if the log stays empty
         reading = asyncio.create_task(self._send_lines(path, options, request, peer))
@@ -353,16 +324,6 @@ class StreamServer:
         finally:
             await cancel_all(reading, gone)
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
-
-    def _since(self, request: streams_pb2.LogsRequest) -> dt.datetime | None:
-        if request.HasField("since_seconds"):
-            return self._clock.now() - dt.timedelta(seconds=request.since_seconds)
-        try:
-            return parse_time(request.since_time) if request.since_time else None
-        except ValueError as error:
-            raise RefusedError(
-                400, "BadRequest", f"sinceTime {request.since_time!r} is not an RFC 3339 time"
-            ) from error
 
     async def _send_lines(self, path: str, options: LogOptions, request: streams_pb2.LogsRequest, peer: _Peer) -> None:
         """Send log lines without delay, and batch the lines that are ready together."""

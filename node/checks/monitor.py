@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from node.checks import host, runtime, system
-from node.events import EventRecorder
 from node.pods.checkpoint import NetworkRecord
 from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, problems
+from steersman_common.kubelet.events import EventRecorder
 
 log = logging.getLogger("node.checks")
 

@@ -12,11 +12,11 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 
-from node.events import EventRecorder
 from node.runtime.images import reference
 from node.runtime.interface import Image, Runtime, RuntimeFailure
 from node.state.assignments import Assignments
 from steersman.clock import Clock
+from steersman_common.kubelet.events import EventRecorder
 
 log = logging.getLogger(__name__)
 

@@ -18,14 +18,14 @@ from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from node.devices import selection
-from node.devices.allocation import UNHEALTHY, Allocation, PodDevices
 from node.devices.injection import runtime_warning
 from node.devices.registry import Connection, DeviceRegistry
-from node.events import EventRecorder
 from node.plugins.sockets import PluginError
 from node.runtime.interface import RuntimeFailure
 from steersman.types.core import Container, Pod
 from steersman_common.devices import DEVICE_UNAVAILABLE, TOO_FEW_DEVICES
+from steersman_common.kubelet.devices import UNHEALTHY, Allocation, PodDevices
+from steersman_common.kubelet.events import EventRecorder
 
 
 class _LocalState(Protocol):

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from node.devices.allocation import ContainerDevices, Settings
 from node.runtime.interface import ContainerSpec, absolute
 from node.runtime.oci.handlers import find_program
 from steersman.types.core import Pod
+from steersman_common.kubelet.devices import ContainerDevices, Settings
 
 CDI_ANNOTATION_PREFIX: Final = "cdi.k8s.io/"
 NVIDIA_HANDLER: Final = "nvidia"

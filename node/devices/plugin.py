@@ -11,10 +11,10 @@ import grpc.aio
 
 from node.devices import deviceplugin_pb2 as pb
 from node.devices import deviceplugin_pb2_grpc
-from node.devices.allocation import HEALTHY, Settings
 from node.plugins.sockets import PluginError, open_channel, rpc_error_text
 from node.runtime.interface import Device, Mount
 from steersman_common.cancellation import is_cancelled
+from steersman_common.kubelet.devices import HEALTHY, Settings
 
 CONNECT_TIMEOUT_S: Final = 10.0  # some plug-ins register before they listen
 CALL_TIMEOUT_S: Final = 60.0  # a plug-in may have to reset or program a device; other pods wait for the resource

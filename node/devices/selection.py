@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from node.devices.allocation import PodDevices
 from steersman import quantity
 from steersman.types.core import Container, Pod
+from steersman_common.kubelet.devices import PodDevices
 
 
 class Candidates(NamedTuple):

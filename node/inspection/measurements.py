@@ -9,11 +9,11 @@ from net.dns.failures import ReportRequest, count_lookups
 from node.inspection.names import DNS_PORT
 from node.metrics.host import Host
 from node.metrics.sampler import Sampler
-from node.pods.state import PodLocal, Running
 from node.runtime.oci.cgroups import container_path
 from steersman.clock import Clock, parse_time
 from steersman.types import Pod
 from steersman_common.inspections import ContainerLoad, NodeLoad, PodLoad
+from steersman_common.kubelet.state import PodLocal, Running
 
 LOOKUP_WINDOW_S: Final = 120.0
 CRASH_LOOP_WINDOW_S: Final = 330.0  # longer than the longest pause between restarts

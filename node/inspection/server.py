@@ -17,7 +17,6 @@ from node.envoy.manager import EnvoyManager
 from node.inspection import names, sockets
 from node.inspection.measurements import Meter
 from node.pods.host import ClusterFacts
-from node.pods.state import PodLocal
 from node.state.assignments import Assignments
 from steersman.types import Pod
 from steersman_common.inspections import (
@@ -33,6 +32,7 @@ from steersman_common.inspections import (
     Sockets,
 )
 from steersman_common.ipfamilies import families_of
+from steersman_common.kubelet.state import PodLocal
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # each question in progress uses a thread

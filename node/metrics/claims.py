@@ -14,7 +14,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from node.events import EventRecorder
 from node.host.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
 from node.podspec.environment import ConfigError
@@ -25,6 +24,7 @@ from steersman import quantity
 from steersman.clock import Clock, rfc3339
 from steersman.types.core import Pod, Volume
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.events import EventRecorder
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_name
 

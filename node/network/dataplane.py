@@ -13,7 +13,6 @@ from functools import partial
 
 from node.controlplane.leadercalls import LeaderCalls
 from node.envoy.manager import EnvoyManager
-from node.events import EventRecorder
 from node.host.isolation import Sleep
 from node.network import hostipv6
 from node.network.addresses import AddressBook
@@ -26,6 +25,7 @@ from node.settings.agent import AgentConfig
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman_common import corefile
+from steersman_common.kubelet.events import EventRecorder
 
 log = logging.getLogger(__name__)
 

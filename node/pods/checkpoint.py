@@ -22,8 +22,8 @@ import msgspec
 from msgspec import Struct
 
 from net.view import DualStack, Protection
-from node.pods.state import PodLocal
 from steersman._files import write_atomically
+from steersman_common.kubelet.state import PodLocal
 
 log = logging.getLogger(__name__)
 

@@ -25,15 +25,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from node.devices.selection import asks_for_devices
-from node.events import Annotations
-from node.pods import backoff, healthcheck, podlogs, termination
+from node.pods import healthcheck, podlogs, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
 from node.pods.spec import container_spec as build_spec
 from node.pods.spec import image_volume_warning, key_of, options_for
-from node.pods.state import ContainerLocal, Running, Terminated, Waiting
-from node.pods.status import default_waiting_state, is_sidecar
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
@@ -41,7 +38,10 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
 from steersman_common.containeroptions import valid_options_of
-from steersman_common.durations import go_duration
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.events import Annotations
+from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.kubelet.status import default_waiting_state, is_sidecar
 
 log = logging.getLogger(__name__)
 
@@ -198,16 +198,9 @@ class ContainerWorker:
 
     async def _back_off(self, delay: float) -> None:
         pod = self.pod.pod
-        full_delay = backoff.restart_delay(self.local.crashes)
-        subject = f"container={self.spec.name} pod={pod.name}_{pod.namespace}({pod.uid})"
-        self._set_waiting(
-            "CrashLoopBackOff", f"back-off {go_duration(full_delay)} restarting failed {subject}", urgent=True
-        )
-        self.event(
-            "BackOff",
-            f"Back-off restarting failed container {self.spec.name} in pod {pod.name}_{pod.namespace}({pod.uid})",
-            warning=True,
-        )
+        waiting = backoff.crash_loop(pod, self.spec.name, self.local.crashes)
+        self._set_waiting(waiting.reason, waiting.message, urgent=True)
+        self.event("BackOff", backoff.crash_loop_event(pod, self.spec.name), warning=True)
         ends_at = self._host.clock.monotonic() + delay
         while (left := ends_at - self._host.clock.monotonic()) > 0:
             await self.pod.pause(left)

@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
-from node.events import Annotations
 from node.pods.host import PodHost
-from node.pods.state import ContainerLocal, PodLocal
 from node.runtime import interface as rt
 from steersman.types.core import Container, Pod
+from steersman_common.kubelet.events import Annotations
+from steersman_common.kubelet.state import ContainerLocal, PodLocal
 
 T = TypeVar("T")
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]  # starts a task that ends with the pod's worker

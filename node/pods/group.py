@@ -12,14 +12,15 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from node.pods import backoff, sandbox
+from node.pods import sandbox
 from node.pods.container import ContainerWorker
 from node.pods.context import PodContext, Spawn, Stopping
-from node.pods.state import ContainerLocal, Terminated, Waiting
-from node.pods.status import FINISHED, default_waiting_state, is_sidecar, phase
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.types.core import Container
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.state import ContainerLocal, Terminated, Waiting
+from steersman_common.kubelet.status import FINISHED, default_waiting_state, is_sidecar, phase
 
 
 class ContainerGroup:

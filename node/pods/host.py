@@ -12,7 +12,6 @@ from typing import Any, Protocol
 
 from net.dns.resolvconf import ResolvConf
 from node.devices.allocator import DeviceAllocator
-from node.events import EventRecorder
 from node.host.isolation import InThread, in_thread
 from node.metrics import NodeMetrics
 from node.pods.allocations import Allocations
@@ -29,6 +28,7 @@ from node.state.tokens import ServiceAccountTokens
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
+from steersman_common.kubelet.events import EventRecorder
 
 
 class Network(Protocol):

@@ -10,15 +10,16 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from node.pods import backoff, probes
+from node.pods import probes
 from node.pods.context import ContainerContext
 from node.pods.hooks import run_hook
 from node.pods.killing import ContainerKiller
 from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
-from node.pods.state import Running
 from node.runtime import interface as rt
 from steersman_common.cancellation import cancel_and_wait
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.state import Running
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from node.pods.context import PodContext
 from node.state.tokens import ServiceAccountTokens, TokenError
 from steersman._wallclock import Alarm, uptime
 from steersman.clock import parse_time
-from steersman_common.annotations import JOB_FAILED
+from steersman_common.kubelet.status import deadline_failure
 
 log = logging.getLogger(__name__)
 
@@ -32,9 +32,7 @@ async def enforce_deadline(context: MonitoredPod, seconds: int) -> None:
     alarm, deadline = Alarm(clock, context.host.sleep), uptime(clock) + seconds - max(0.0, age)
     while await alarm.wait(max(0.0, deadline - uptime(clock))):
         pass
-    reason, message = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
-    if failure := context.pod.metadata.annotations.get(JOB_FAILED):
-        reason, message = "JobFailed", f"Pod was stopped because its Job failed: {failure}"
+    reason, message = deadline_failure(context.pod)
     context.host.events.pod(context.pod, reason, message)
     context.end(reason, message, float(context.pod.spec.termination_grace_period_seconds))
 

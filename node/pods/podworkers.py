@@ -16,17 +16,17 @@ import msgspec
 from node.controlplane import fencing
 from node.controlplane.reporter import Observation, Reporter
 from node.host.isolation import FIRST_PAUSE_S
-from node.pods import backoff
 from node.pods.checkpoint import PodRecord
 from node.pods.host import PodHost
-from node.pods.state import PodLocal
-from node.pods.status import has_finished
 from node.pods.worker import PodWorker
 from node.runtime.background import BackgroundTasks
 from node.runtime.interface import ContainerKey
 from node.state.assignments import Action, Difference, Kill, ReportGone, Start, Update, plan
 from node.state.persistentvolumes import PersistentVolume
 from steersman.types.core import Pod
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.state import PodLocal
+from steersman_common.kubelet.status import has_finished
 from steersman_common.references import claim_name
 
 log = logging.getLogger(__name__)

@@ -13,10 +13,10 @@ from typing import Protocol
 from node.pods import probes
 from node.pods.healthcheck import HealthTracker
 from node.pods.host import PodHost
-from node.pods.state import ContainerLocal
 from steersman.types.core import Container, ExecAction, Probe
 from steersman_common.cancellation import cancel_and_wait
 from steersman_common.containeroptions import Healthcheck
+from steersman_common.kubelet.state import ContainerLocal
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
 

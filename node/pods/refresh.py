@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from node.pods import backoff
 from node.pods.context import PodContext, Spawn, Stopping
+from steersman_common.kubelet import backoff
 
 
 class Refresh:

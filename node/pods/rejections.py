@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from node.pods import backoff
 from steersman.types.core import Pod
+from steersman_common.kubelet import backoff
 
 # This many pods are rejected without back-off, because the scheduler may not have seen the node's taint yet.
 IMMEDIATE_REJECTIONS: Final = 10

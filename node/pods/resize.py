@@ -15,17 +15,18 @@ from typing import Any, Protocol
 
 import msgspec
 
-from node.pods import backoff
 from node.pods.allocations import DEFERRED, Refusal
-from node.pods.amounts import allocated_pod, amounts, bounds
+from node.pods.bounds import bounds
 from node.pods.context import PodContext, Spawn, Stopping
-from node.pods.state import ContainerLocal, ResizeLocal, Running
-from node.pods.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
 from node.podspec.resources import pod_resources, resources
 from node.runtime import interface as rt
 from steersman import quantity
 from steersman.clock import rfc3339
 from steersman.types.core import Container, Pod, ResourceRequirements
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.amounts import allocated_pod, amounts
+from steersman_common.kubelet.state import ContainerLocal, ResizeLocal, Running
+from steersman_common.kubelet.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
 
 log = logging.getLogger(__name__)
 

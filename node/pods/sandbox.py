@@ -12,14 +12,14 @@ from typing import Protocol
 
 from node.host import sysctls
 from node.host.isolation import in_thread
-from node.pods.amounts import bounds
+from node.pods.bounds import bounds
 from node.pods.context import PodContext, Stopping
-from node.pods.state import Running, Terminated
 from node.podspec import etcfiles
 from node.runtime import interface as rt
 from node.volumes.interface import mounted
 from steersman._files import write_atomically
 from steersman.clock import rfc3339
+from steersman_common.kubelet.state import Running, Terminated
 
 
 class SandboxedPod(PodContext, Protocol):

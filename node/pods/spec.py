@@ -7,7 +7,6 @@ from pathlib import Path
 
 from node.devices.injection import device_environment, with_devices
 from node.pods.host import PodHost
-from node.pods.state import PodLocal
 from node.podspec import etcfiles
 from node.podspec.environment import ConfigError, command_line, environment
 from node.podspec.resources import resources
@@ -23,6 +22,7 @@ from steersman.types.core import (
     SELinuxOptions,
 )
 from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, options_of
+from steersman_common.kubelet.state import PodLocal
 from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES, is_on
 
 

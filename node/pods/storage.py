@@ -11,12 +11,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node.pods.host import PodHost
-from node.podspec.resources import effective_limit
 from node.runtime import interface as rt
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman.types.core import Pod, Volume
-from steersman_common.podresources import as_integers, limits_of, sidecars, sum_containers
+from steersman_common.podresources import as_integers, effective_limit, limits_of, sidecars, sum_containers
 
 RESOURCE = "ephemeral-storage"
 

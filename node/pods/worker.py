@@ -29,15 +29,12 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.pods import admission, backoff, monitors, podlogs, sandbox, storage
-from node.pods.amounts import allocated_pod, record_initial_amounts
+from node.pods import admission, monitors, podlogs, sandbox, storage
 from node.pods.context import Stopping
 from node.pods.group import ContainerGroup
 from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize
-from node.pods.state import ContainerLocal, PodLocal
-from node.pods.status import REJECTED, init_failed, pod_status
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
@@ -45,6 +42,10 @@ from node.volumes.interface import VolumeError, VolumeWaits
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
 from steersman_common.cancellation import cancel_and_wait
+from steersman_common.kubelet import backoff
+from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
+from steersman_common.kubelet.state import ContainerLocal, PodLocal
+from steersman_common.kubelet.status import REJECTED, init_failed, pod_status
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from decimal import ROUND_CEILING
 
 from net.services.environment import service_environment
-from node.podspec.resources import effective_limit, effective_request
+from node.podspec.resources import effective_request
 from node.state.persistentvolumes import PersistentVolume
 from steersman import quantity
 from steersman.types.core import (
@@ -28,6 +28,7 @@ from steersman.types.core import (
     VolumeMount,
 )
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
+from steersman_common.podresources import effective_limit
 
 MAX_SIZE = 6 << 20  # characters of the variables, or of the arguments: Linux starts no program with more
 _REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)(\))?)")

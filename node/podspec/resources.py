@@ -9,25 +9,21 @@ from decimal import Decimal
 
 from node.runtime.interface import Resources
 from steersman import quantity
-from steersman.types.core import Container, Pod, ResourceRequirements
+from steersman.types.core import Container, Pod
 from steersman_common.podresources import (
     BEST_EFFORT,
     GUARANTEED,
     as_integers,
+    effective_limit,
+    enforced_limits,
     limits_of,
     parsed,
     qos_class,
     requests_of,
     sidecars,
     sum_containers,
-    total_limits,
     total_requests,
 )
-
-
-def effective_limit(container: Container, resource: str) -> Decimal:
-    """The limit of a resource; 0 when there is none."""
-    return quantity.parse(limits_of(container).get(resource, 0))
 
 
 def effective_request(container: Container, resource: str) -> Decimal:
@@ -50,7 +46,7 @@ def resources(pod: Pod, container: Container, node_memory: int) -> Resources:
 
 def pod_resources(pod: Pod) -> Resources:
     """Return the settings of the pod's cgroup."""
-    limits = _enforced_limits(pod)
+    limits = enforced_limits(pod)
     return Resources(
         cpu_request=pod_request(pod, "cpu"), cpu_limit=limits.get("cpu"), memory_limit=limits.get("memory")
     )
@@ -77,26 +73,6 @@ def pod_requests(pod: Pod) -> dict[str, int]:
 def pod_request(pod: Pod, resource: str) -> int:
     """Return the pod's total request, in millicores or bytes."""
     return as_integers(total_requests(pod)).get(resource, 0)
-
-
-def pod_totals(pod: Pod) -> ResourceRequirements:
-    """Return the pod's total requests and enforced limits, for its status."""
-    requests = as_integers(total_requests(pod))
-    return ResourceRequirements(requests=_rendered(requests), limits=_rendered(_enforced_limits(pod)))
-
-
-def _rendered(amounts: dict[str, int]) -> dict[str, str | int]:
-    return {name: quantity.canonical(quantity.render(name, amounts[name])) for name in sorted(amounts)}
-
-
-def _enforced_limits(pod: Pod) -> dict[str, int]:
-    """Return the total limits that are set for the pod itself, or for every one of its containers."""
-    containers = (*pod.spec.init_containers, *pod.spec.containers)
-    return {
-        name: limit
-        for name, limit in as_integers(total_limits(pod)).items()
-        if limit and (name in limits_of(pod.spec) or all(effective_limit(container, name) for container in containers))
-    }
 
 
 def _oom_score_adj(pod: Pod, container: Container, node_memory: int) -> int:

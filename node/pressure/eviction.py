@@ -15,7 +15,6 @@ from typing import Final
 
 from node.pods.host import PodHost
 from node.pods.monitors import EVICTION_GRACE_S
-from node.pods.status import LOW_ON_RESOURCE
 from node.pods.worker import PodWorker
 from node.pressure import ranking
 from node.pressure.signals import Reading, Signals, device_of
@@ -23,6 +22,7 @@ from node.pressure.usage import PodUsage
 from node.runtime.interface import RuntimeFailure
 from node.settings.pressure import CONDITIONS, INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from steersman import quantity
+from steersman_common.kubelet.status import LOW_ON_RESOURCE
 
 log = logging.getLogger(__name__)
 

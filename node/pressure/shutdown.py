@@ -18,10 +18,10 @@ from typing import Final, Protocol
 
 from node.pods.admission import is_critical
 from node.pods.host import PodHost
-from node.pods.status import NODE_SHUTDOWN
 from node.pods.worker import PodWorker
 from node.settings.pressure import ShutdownPeriods
 from steersman_common.cancellation import cancel_and_wait
+from steersman_common.kubelet.status import NODE_SHUTDOWN
 
 log = logging.getLogger(__name__)
 

@@ -31,6 +31,8 @@ from typing import Literal, Protocol, Self, TypeAlias
 from steersman_common.containeroptions import Healthcheck
 from steersman_common.images.errors import Cause
 from steersman_common.images.logins import Credentials
+from steersman_common.kubelet.mounts import Device as Device  # noqa: PLC0414 - part of this interface
+from steersman_common.kubelet.mounts import Mount as Mount  # noqa: PLC0414
 
 
 class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime
@@ -191,29 +193,6 @@ class ContainerKey:
     def stem(self) -> str:
         """The id prefix (40 hexadecimal digits) of all containers that were started for this attempt."""
         return hashlib.sha256(f"{self.pod_uid}/{self.container}/{self.attempt}".encode()).hexdigest()[:40]
-
-
-@dataclass(frozen=True, slots=True)
-class Mount:
-    """A directory or file of the host inside a container. Propagation as in Kubernetes: None, HostToContainer, Bidirectional."""
-
-    source: str
-    destination: str
-    read_only: bool = False
-    recursive_read_only: bool = False  # also applies to submounts
-    propagation: str = "None"
-    flags: tuple[str, ...] = ()  # nosuid, nodev, …: a pod with a user namespace must keep its file system's flags
-    relabel: bool = False  # whether the files belong to the pod, and so may get its SELinux label
-
-
-@dataclass(frozen=True, slots=True)
-class Device:
-    """A device of the host inside a container, under another name."""
-
-    source: str  # may also be a link to it, or a directory of devices
-    destination: str
-    read_only: bool = False
-    permissions: str = ""  # device cgroup access, such as "rw"; if empty, `read_only` decides
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from node.events import EventRecorder
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
@@ -29,6 +28,7 @@ from steersman.clock import Clock
 from steersman.types import Namespace
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
+from steersman_common.kubelet.events import EventRecorder
 from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)

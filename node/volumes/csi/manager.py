@@ -17,7 +17,6 @@ from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
-from node.events import EventRecorder
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
@@ -31,6 +30,7 @@ from steersman.clock import rfc3339
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.events import EventRecorder
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

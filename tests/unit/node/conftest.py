@@ -13,20 +13,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from node.events import EventRecorder
 from node.host import mounts
 from node.metrics import NodeMetrics
 from node.network.addresses import AddressBook
 from node.pods.checkpoint import Checkpoint
 from node.pods.exits import ExitWatch
 from node.pods.host import ClusterFacts, NodeFacts, PodHost
-from node.pods.state import PodLocal
 from node.pods.worker import PodWorker
 from node.runtime.interface import Container
 from node.state.assignments import Assignments
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret
+from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.state import PodLocal
 from tests.support.fake_runtime import FakeRuntime
 from tests.support.objects import stored_pod
 from tests.support.patience import PATIENCE_S

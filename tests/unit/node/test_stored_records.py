@@ -9,11 +9,11 @@ import pytest
 
 from node.controlplane.credentials import IdentityFile
 from node.host import mounts
-from node.pods.state import Running
 from node.runtime.containerd import containers_pb2
 from node.runtime.containers import records
 from node.runtime.interface import Container, ContainerKey
 from steersman.clock import ManualClock
+from steersman_common.kubelet.state import Running
 from tests.compatibility.stored_data import FORMATS, unpack
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from control.transport.duplex import refusal
 from node.agent.streams import RefusedError, log_attempt
-from node.pods.state import ContainerLocal, Waiting
 from steersman import ApiError, AsyncClient
 from steersman.types import Pod
 from steersman.v1.streams_pb2 import LogsResponse
+from steersman_common.kubelet.state import ContainerLocal, Waiting
 
 
 def agent_error(reason, *, without):

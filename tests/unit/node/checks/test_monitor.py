@@ -7,11 +7,11 @@ import msgspec
 import pytest
 
 from node.checks.monitor import HostMonitor
-from node.events import EventRecorder
 from steersman.clock import ManualClock
 from steersman.types import Node
 from steersman_common.checks.findings import ok, warning
 from steersman_common.checks.health import judge_host_events
+from steersman_common.kubelet.events import EventRecorder
 
 PROBLEM = warning("cgroups", "no memory controller: limits fail", "sudo reboot")
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 
 from node.cleanup.image_gc import MIN_AGE_S, ImageCollector, ImageUse
-from node.events import EventRecorder
 from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Pod
+from steersman_common.kubelet.events import EventRecorder
 from tests.support.fake_runtime import FakeRuntime
 
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from node.devices import selection
-from node.devices.allocation import Allocation, PodDevices, Settings
 from node.devices.injection import runtime_warning, with_devices
 from node.runtime.interface import ContainerKey, ContainerSpec, Image, Mount, Sandbox
 from steersman.types import Pod
+from steersman_common.kubelet.devices import Allocation, PodDevices, Settings
 
 GPU = "nvidia.com/gpu"
 

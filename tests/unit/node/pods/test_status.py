@@ -6,9 +6,6 @@ from typing import Any
 import pytest
 
 from node.agent.streams import RefusedError, log_attempt
-from node.pods.backoff import crashes_after, restart_delay, restarts, retry_delay
-from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
-from node.pods.status import phase, pod_status
 from node.podspec.resources import pod_requests, pod_resources, resources
 from node.runtime.interface import ContainerKey
 from node.settings.pressure import PressureSettings
@@ -17,6 +14,9 @@ from node.status import nodestatus
 from node.status.nodestatus import HostFacts, NodeStatus, Observer
 from steersman.types import Pod
 from steersman.types.core import Container
+from steersman_common.kubelet.backoff import crashes_after, restart_delay, restarts, retry_delay
+from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
+from steersman_common.kubelet.status import phase, pod_status
 from steersman_common.podresources import qos_class
 
 NOW = "2026-01-01T00:00:00Z"

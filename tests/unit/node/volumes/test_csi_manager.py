@@ -10,13 +10,13 @@ import jwt
 import msgspec
 import pytest
 
-from node.events import EventRecorder
 from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError
 from node.state.tokens import TokenError
 from node.volumes.csi.manager import CSIManager
 from steersman.clock import ManualClock
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.kubelet.events import EventRecorder
 from tests.support.patience import until
 
 

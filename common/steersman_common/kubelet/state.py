@@ -1,6 +1,6 @@
 """The agent's local state of a pod: plain data, stored as it is in the pod's checkpoint.
 
-`worker` and `container` write it. `node.pods.status` converts it to a PodStatus, and `node.pods.checkpoint` saves it
+The pod workers write it. `status` converts it to a PodStatus, and `node.pods.checkpoint` saves it
 across agent restarts. Times are RFC 3339 strings, as they are reported.
 """
 
@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
-from node.devices.allocation import PodDevices
 from steersman.types.core import ResourceRequirements
 from steersman_common.containeroptions import Health, Healthcheck
+from steersman_common.kubelet.devices import PodDevices
 
 
 class Waiting(Struct, tag="waiting"):

@@ -9,15 +9,23 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from node.devices.allocation import resources_status
-from node.pods.amounts import applied_pod
-from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
-from node.podspec.resources import pod_totals
 from steersman.document import Document
 from steersman.types.core import Container, Pod, VolumeMount
+from steersman_common.annotations import JOB_FAILED
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.images import namespaces
-from steersman_common.podresources import qos_class
+from steersman_common.kubelet.amounts import applied_pod
+from steersman_common.kubelet.devices import resources_status
+from steersman_common.kubelet.state import (
+    ConditionLocal,
+    ContainerLocal,
+    PodLocal,
+    ResizeLocal,
+    Running,
+    Terminated,
+    Waiting,
+)
+from steersman_common.podresources import pod_totals, qos_class
 
 READY_TO_START = "PodReadyToStartContainers"
 INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"
@@ -87,6 +95,13 @@ def phase(pod: Pod, local: PodLocal) -> str:
 def has_finished(pod: Pod, local: PodLocal) -> bool:
     """Whether no container runs or will run. The scheduler may hand out the pod's resources before it is cleaned up."""
     return phase(pod, local) in ("Succeeded", "Failed") and not _has_running_containers(local)
+
+
+def deadline_failure(pod: Pod) -> tuple[str, str]:
+    """Return the reason and message of a pod that has reached its activeDeadlineSeconds."""
+    if failure := pod.metadata.annotations.get(JOB_FAILED):
+        return "JobFailed", f"Pod was stopped because its Job failed: {failure}"
+    return "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
 
 
 def _has_running_containers(local: PodLocal) -> bool:

@@ -15,10 +15,8 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from node.pods.state import ContainerLocal, PodLocal, Running
-from node.podspec.resources import larger, pod_resources
-from node.runtime import interface as rt
 from steersman.types.core import Container, Pod, ResourceRequirements
+from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running
 
 Amounts = Mapping[str, ResourceRequirements]  # by container
 
@@ -39,23 +37,23 @@ def record_initial_amounts(pod: Pod, local: PodLocal) -> None:
 
 def allocated_pod(pod: Pod, local: PodLocal) -> Pod:
     """Return the pod with the amounts that the node has allocated to it."""
-    return _with_amounts(pod, local.allocated, local.allocated_pod_level)
+    return with_amounts(pod, local.allocated, local.allocated_pod_level)
 
 
 def applied_pod(pod: Pod, local: PodLocal) -> Pod:
     """Return the pod with the amounts that its cgroups have."""
-    return _with_amounts(pod, _applied(local), local.applied_pod_level)
+    return with_amounts(pod, applied_amounts(local), local.applied_pod_level)
 
 
-def _running(local: PodLocal) -> list[ContainerLocal]:
+def running_containers(local: PodLocal) -> list[ContainerLocal]:
     return [container for container in local.every() if isinstance(container.state, Running)]
 
 
-def _applied(local: PodLocal) -> Amounts:
-    return {container.name: container.applied for container in _running(local) if container.applied}
+def applied_amounts(local: PodLocal) -> Amounts:
+    return {container.name: container.applied for container in running_containers(local) if container.applied}
 
 
-def _with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements | None) -> Pod:
+def with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements | None) -> Pod:
     """Return the pod with these amounts instead of its own."""
     pod_level = pod_level or pod.spec.resources
     containers_are_unchanged = all(overrides.get(name, desired) == desired for name, desired in amounts(pod).items())
@@ -74,15 +72,3 @@ def _with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements 
         init_containers=changed(pod.spec.init_containers),
     )
     return replace(pod, spec=spec)
-
-
-def bounds(pod: Pod, local: PodLocal) -> rt.Resources:
-    """Return the pod's cgroup limits during a resize: large enough for both the old and the new resources."""
-    applied = _applied(local)
-    applied_pod_levels = [local.applied_pod_level]
-    applied_pod_levels += [container.applied_pod_level for container in _running(local)]
-    limits = pod_resources(pod)
-    for pod_level in applied_pod_levels:
-        old_limits = pod_resources(_with_amounts(pod, applied, pod_level))
-        limits = larger(limits, old_limits)
-    return limits

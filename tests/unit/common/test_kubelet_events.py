@@ -4,9 +4,9 @@ from typing import Any
 
 import msgspec
 
-from node.events import EventRecorder
 from steersman.clock import ManualClock
 from steersman.types.core import Pod
+from steersman_common.kubelet.events import EventRecorder
 
 POD = Pod.from_dict({"metadata": {"name": "web", "namespace": "shop", "uid": "u"}, "spec": {"containers": []}})
 

@@ -6,7 +6,9 @@ container's exit. The back-off is reset once a container has run for 10 minutes.
 
 from __future__ import annotations
 
-from steersman.types.core import Container
+from steersman.types.core import Container, Pod
+from steersman_common.durations import go_duration
+from steersman_common.kubelet.state import Waiting
 
 FIRST_S = 10.0
 CAP_S = 300.0
@@ -49,3 +51,14 @@ def restarts(container: Container, pod_policy: str, exit_code: int) -> bool:
     """Whether a container is restarted, according to its own rules and policy or else its pod's policy."""
     policy = container.restart_policy or pod_policy
     return bool(rule_action(container, exit_code)) or policy == "Always" or (policy == "OnFailure" and exit_code != 0)
+
+
+def crash_loop(pod: Pod, container: str, crashes: int) -> Waiting:
+    """Return the state of a container that waits for its restart."""
+    subject = f"container={container} pod={pod.name}_{pod.namespace}({pod.uid})"
+    return Waiting("CrashLoopBackOff", f"back-off {go_duration(restart_delay(crashes))} restarting failed {subject}")
+
+
+def crash_loop_event(pod: Pod, container: str) -> str:
+    """Return the message of the event BackOff."""
+    return f"Back-off restarting failed container {container} in pod {pod.name}_{pod.namespace}({pod.uid})"

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from node.runtime.interface import Device, Mount
+from steersman_common.kubelet.mounts import Device, Mount
 
 HEALTHY: Final = "Healthy"
 UNHEALTHY: Final = "Unhealthy"
