@@ -5,9 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import faulthandler
-import gc
 import logging
-import os
 import signal
 import sys
 from pathlib import Path
@@ -30,7 +28,7 @@ from control.config.member import (
 )
 from control.config.profile import DEFAULT, PROFILES
 from control.ingress.acme import settings as acme_settings
-from control.member import offline
+from control.member import offline, process
 from control.member.clock import CREDENTIALS_JUMP_AFTER_S, SteadyClock
 from control.member.pki import pki
 from control.store.encryption import DEFAULT_RESOURCES
@@ -38,19 +36,8 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import logs, memory, relocation
 from steersman_common.ipfamilies import MODES
-from steersman_common.limits import allow_all_open_files
 
 log = logging.getLogger("control.main")
-
-# Allocations that trigger the cycle collector. With Python's default of 700, collection took a tenth of a batch's time,
-# although almost nothing here forms cycles. Collecting this many objects takes less than 1 ms.
-GC_THRESHOLD = (10_000, 20, 10)
-# The GIL switch interval: how long the event loop waits after each system call while another thread computes, such as
-# for a snapshot. With Python's default of 5 ms, the waits add up to an election timeout.
-SWITCH_S = 0.001
-# While the member is busy, let malloc reuse the memory of one large list response for the next. Getting new pages from
-# the kernel would cost more than building the list.
-MALLOC = ((memory.M_ARENA_MAX, memory.ARENAS), (memory.M_TRIM_THRESHOLD, 64 << 20), (memory.M_MMAP_THRESHOLD, 32 << 20))
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120})
@@ -395,7 +382,7 @@ def run(log_level: str, **flags: Any) -> None:
         config = member_config(**flags)
     except ConfigError as error:
         offline.fail(error, 2)
-    sys.exit(_serve(config))
+    sys.exit(process.run(config.data_dir, _run(config)))
 
 
 def member_config(initial_cluster: str, join: str, node_lease: str, history_age: str, **flags: Any) -> MemberConfig:
@@ -463,25 +450,6 @@ def _oidc(flags: dict[str, Any]) -> OidcConfig | None:
     )
 
 
-def _serve(config: MemberConfig) -> int:
-    # Imported here, so that `pki` and `--help` respond at once.
-    from control.watchdog import WATCHDOG  # noqa: PLC0415
-    from steersman_common.eventloop import EventLoop  # noqa: PLC0415
-
-    allow_all_open_files()
-    sys.setswitchinterval(SWITCH_S)
-    gc.disable()  # startup creates no garbage; `_run` enables the collector again
-    for option, value in MALLOC:
-        memory.configure_malloc(option, value)
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core, and we use none
-    WATCHDOG.start(config.data_dir)
-    try:
-        with asyncio.Runner(loop_factory=EventLoop) as runner:
-            return runner.run(_run(config))
-    finally:
-        WATCHDOG.stop()
-
-
 async def _run(config: MemberConfig) -> int:
     from control.api.grpc.server import ListenError  # noqa: PLC0415
     from control.member.joining import join  # noqa: PLC0415
@@ -533,11 +501,7 @@ async def _run(config: MemberConfig) -> int:
             with contextlib.suppress(Exception):
                 await member.stop()
         return 1
-    # Objects loaded at startup are permanent, so exclude them from later collections.
-    gc.set_threshold(*GC_THRESHOLD)
-    gc.enable()
-    gc.collect()
-    gc.freeze()
+    process.finish_startup()
     trimming = asyncio.create_task(memory.trim_after_bursts(collect=member.release_memory))
     moved = asyncio.create_task(location.wait_for_change(lambda: bool(member.leadership.leader)))
     moved.add_done_callback(lambda _: stop.set())

@@ -7,7 +7,7 @@ forward them (`grpc.forwarding`).
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -63,6 +63,7 @@ class Handlers:
 
     Attributes:
         open_stream: opens a stream to a node's agent, or None if agents are not reachable. Set it before the first call.
+        on_warning: is told a description of the request, and the text, for each warning that a client is sent.
     """
 
     def __init__(self, context: ApiContext, simulation_settings: Settings | None = None) -> None:
@@ -70,6 +71,7 @@ class Handlers:
         self.reads = ObjectReader(context)
         self.watching = WatchReader(context, self.reads)
         self.open_stream: OpenStream | None = None
+        self.on_warning: Callable[[str, str], None] | None = None
         self._reason_reader: ReasonReader | None = None
         self.simulations = Simulations(
             context, simulation_settings or Settings(context.admission, context.network, context.root_ca)

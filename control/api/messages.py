@@ -39,6 +39,13 @@ def restamped(value: bytes, revision: int) -> bytes:
     return b"%b%d%b" % (value[: codec.SPLICE], revision, value[value.index(b'"', codec.SPLICE) :])
 
 
+def unstamped(value: bytes) -> bytes | None:
+    """Return an object's stored bytes with an empty revision, to store them again. Return None for any other value."""
+    if not value.startswith(_START):
+        return None
+    return value[: codec.SPLICE] + value[value.index(b'"', codec.SPLICE) :]
+
+
 def without_revision(value: bytes) -> bytes:
     """Remove the empty `resourceVersion` from bytes that have no revision yet."""
     return value.replace(_EMPTY, b'{"metadata":{', 1) if value.startswith(_EMPTY) else value

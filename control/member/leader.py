@@ -34,7 +34,7 @@ from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
 from control.member import apiaddress, bootstrap, relocation
-from control.member.supervision import Part, supervise
+from control.member.supervision import Part, Pausable, supervise
 from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
 from control.sessions.feed import Feeds
@@ -70,6 +70,13 @@ class LeaderTasks:
     prepared_term: int = field(default=0, init=False)  # the last term whose initialization is complete
     _controllers: ControllerManager | None = field(default=None, init=False)
 
+    def __post_init__(self) -> None:
+        self.controllers = Pausable(self._run_controllers)
+
+    @property
+    def controllers_started(self) -> bool:
+        return self._controllers is not None and self._controllers.informers.started
+
     async def run(self) -> None:
         """Initialize the term, then run all leader tasks until cancelled."""
         config = self.config
@@ -85,7 +92,7 @@ class LeaderTasks:
             "join tokens": self._keep_tokens,
             "backup schedule": self.backup_schedule,
             "node sessions": partial(self.sessions.lead, self._run_ingress_controller),
-            "controllers": self._run_controllers,
+            "controllers": self.controllers.run,
             "python policies": PolicyControllers(
                 self.policies, self.handlers, self.client, self.context.clock, self.context.entropy
             ).run,

@@ -13,8 +13,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 from collections.abc import Awaitable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 from ipaddress import ip_network
 from typing import Any, Final
@@ -164,6 +165,15 @@ class Member:
         self._build_metrics()
         self._build_sessions()
         self._build_leader_tasks()
+        self._checks = checks(
+            self.context,
+            self.store.raft.status,
+            lambda: self._leader.prepared_term,
+            {
+                "custom resources": lambda: self._custom_resources.caught_up,
+                "aggregation": lambda: self._aggregation.caught_up,
+            },
+        )
         self._grpc: GrpcServer | None = None
         self._bridged: BridgedServer | None = None
         self._bootstrap: GrpcServer | None = None
@@ -337,8 +347,10 @@ class Member:
 
     # --- life cycle ---
 
-    async def start(self) -> None:
+    async def start(self, rest_socket: socket.socket | None = None) -> None:
         """Load the store, open the ports and start the background tasks.
+
+        `rest_socket` is already bound to the REST address, so that the system can choose a free port beforehand.
 
         Raises:
             ListenError: a port cannot be opened.
@@ -398,7 +410,7 @@ class Member:
         await self.store.start()
         await record.write(config, self.members)
         await self._bridged.start()
-        await self._rest.start()
+        await self._rest.start(rest_socket)
         await self._bootstrap.start()
         await self._grpc.start()
         await self._grpc.serving(True)
@@ -449,6 +461,22 @@ class Member:
         if self._auditor is not None:
             self._auditor.close()
         log.info("member %s stopped", self.config.name)
+
+    async def is_ready(self) -> bool:
+        """Return whether all checks of /readyz pass."""
+        for check in self._checks.ready.values():
+            if await check() is not None:
+                return False
+        return True
+
+    def controllers_paused(self) -> AbstractAsyncContextManager[None]:
+        """Stop the controllers and the scheduler for a block. New ones start afterwards, with empty caches and queues."""
+        return self._leader.controllers.paused()
+
+    @property
+    def controllers_started(self) -> bool:
+        """Whether the controllers and the scheduler have loaded their caches."""
+        return self._leader.controllers_started
 
     async def release_memory(self) -> None:
         """Free what a burst has left in memory. Call this while the member is quiet."""
@@ -541,15 +569,7 @@ class Member:
             self.handlers,
             self._link,
             self._authentication.authenticator,
-            checks(
-                self.context,
-                self.store.raft.status,
-                lambda: self._leader.prepared_term,
-                {
-                    "custom resources": lambda: self._custom_resources.caught_up,
-                    "aggregation": lambda: self._aggregation.caught_up,
-                },
-            ),
+            self._checks,
             self.registry,
             self._flows,
             version=version_document(VERSION, KUBERNETES_VERSION),

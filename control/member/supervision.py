@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import Final
 
 from control.store.interface import StoreError
 from steersman.errors import ApiError
-from steersman_common.cancellation import is_cancelled
+from steersman_common.cancellation import cancel_all, is_cancelled
 
 log = logging.getLogger("control.member")
 
@@ -35,3 +36,33 @@ async def supervise(name: str, part: Part) -> None:
         if is_cancelled():  # the part failed while it was being cancelled
             raise asyncio.CancelledError
         await asyncio.sleep(RESTART_PAUSE_S)
+
+
+class Pausable:
+    """A part that can be cancelled for a while, and then starts from the beginning."""
+
+    def __init__(self, part: Part) -> None:
+        self._part = part
+        self._starting = asyncio.Lock()
+        self._task: asyncio.Future[None] | None = None
+
+    async def run(self) -> None:
+        """Run the part until it ends for another reason than a pause."""
+        while True:
+            async with self._starting:
+                task = self._task = asyncio.ensure_future(self._part())
+            try:
+                await asyncio.wait((task,))
+            finally:
+                await cancel_all(task)
+            if task is self._task:
+                return task.result()
+
+    @asynccontextmanager
+    async def paused(self) -> AsyncIterator[None]:
+        """Keep the part stopped during a block."""
+        async with self._starting:
+            task, self._task = self._task, None
+            if task is not None:
+                await cancel_all(task)
+            yield

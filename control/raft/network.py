@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Mapping, Sequence
 
 import grpc.aio
@@ -78,8 +79,7 @@ class NetworkTransport:
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
         servicer = Servicer(self.config.name, receiver, self._heard, self._report_foreign)
-        # an abstract socket is scoped to the network namespace, like the port
-        socket = f"steersman-raft-{self.config.listen}"
+        socket = f"steersman-raft-{self.config.listen}-{os.getpid()}"  # with port 0, the address is not unique
         self._server = grpc.aio.server(options=SERVER_OPTIONS)
         rpc.add_RaftTransportServicer_to_server(servicer, self._server)
         self._listener = Listener(self.tls, servicer.serve, f"\0{socket}")

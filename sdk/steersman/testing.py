@@ -1,11 +1,18 @@
-"""A simulated cluster for tests: the real API, controllers and scheduler with simulated time and nodes.
+"""Clusters for tests: the real API, controllers and scheduler, with simulated nodes.
+
+`local_cluster` runs in real time and has a kubeconfig, so any client can use it:
+
+    with local_cluster() as cluster:
+        subprocess.run(["kubectl", "get", "nodes"], env=cluster.env, check=True)
+
+`simulated_cluster` runs in simulated time, and only Steersman's clients can use it:
 
     def test_pods_without_limits_are_refused():
         with simulated_cluster(policies=["limits.py"]) as cluster:
             (result,) = cluster.client.apply(POD)
             assert "needs a limit of memory" in str(result.error)
 
-It needs the full installation of Steersman, which includes the servers: run `pip install .` in a checkout.
+Both need the full installation of Steersman, which includes the servers: run `pip install .` in a checkout.
 """
 
 from __future__ import annotations
@@ -20,6 +27,11 @@ from typing import Any, Final, TypeVar
 
 from steersman import controller
 from steersman._client.thread import shared_thread
+from steersman._testing.cluster import Cluster as Cluster  # noqa: PLC0414 - exported
+from steersman._testing.cluster import NotSimulatedError as NotSimulatedError  # noqa: PLC0414
+from steersman._testing.cluster import existing_cluster as existing_cluster  # noqa: PLC0414
+from steersman._testing.cluster import local_cluster as local_cluster  # noqa: PLC0414
+from steersman._testing.process import servers
 from steersman.client import AsyncClient
 from steersman.controller import _simulated
 from steersman.deprecation import renamed_names
@@ -118,13 +130,7 @@ def simulated_cluster(
     Raises:
         RuntimeError: the servers are not installed.
     """
-    try:
-        import steersman_servers  # noqa: PLC0415 - only this needs them
-    except ImportError:
-        raise RuntimeError(
-            "simulated clusters need Steersman's servers, but only the client is installed: run `pip install "
-            ".` in a clone of the repository"
-        ) from None
+    steersman_servers = servers()
     caller = {"user": "test", "groups": ["system:masters"]}
     settings = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
     start = json.dumps(settings).encode()

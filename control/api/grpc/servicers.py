@@ -35,7 +35,7 @@ from control.transport import metrics, rpc
 from control.transport.rpc import CallerResolver, internal_error, refuse
 from steersman.clock import Clock
 from steersman.errors import ApiError
-from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc, scheduling_pb2_grpc
+from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2, objects_pb2_grpc, scheduling_pb2_grpc
 
 _REGISTER: Final[Mapping[str, Callable[[Any, grpc.aio.Server], None]]] = {
     "Objects": objects_pb2_grpc.add_ObjectsServicer_to_server,
@@ -145,7 +145,12 @@ class ObjectsServicer(_Servicer):
     async def _unary(self, verb: str, handler: Handler, request: Message, context: Any) -> Any:
         if self.flows is not None:
             handler = seated(verb, handler, self.flows, self._handlers.context.registry)
-        return await super()._unary(verb, handler, request, context)
+        response = await super()._unary(verb, handler, request, context)
+        if (on_warning := self._handlers.on_warning) is not None:
+            for written in _write_responses(response):
+                for warning in written.warnings:
+                    on_warning(f"{verb} {written.object.kind.lower()}/{written.object.name}", warning)
+        return response
 
     async def Watch(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802
         # gRPC recognizes streams by the function's kind: this must itself be an asynchronous generator.
@@ -166,6 +171,12 @@ class ObjectsServicer(_Servicer):
             return await self._handlers.undo(message, caller, write, context.time_remaining())
 
         return await self._unary("Undo", undo, request, context)
+
+
+def _write_responses(response: Message) -> list[objects_pb2.WriteResponse]:
+    if isinstance(response, objects_pb2.BatchResponse):
+        return [result.response for result in response.results]
+    return [response] if isinstance(response, objects_pb2.WriteResponse) else []
 
 
 class ClusterServicer(_Servicer):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
@@ -165,6 +166,12 @@ def add_warnings(headers: CIMultiDict[str], warnings: Iterable[str]) -> None:
         line = f'299 - "{_quoted(text)}"'
         if line not in headers.getall("Warning", ()):
             headers.add("Warning", line)
+
+
+def warnings_of(headers: CIMultiDict[str]) -> list[str]:
+    """Return the texts that `add_warnings` has added."""
+    quoted = [line.removeprefix('299 - "').removesuffix('"') for line in headers.getall("Warning", ())]
+    return [re.sub(r"\\(.)", r"\1", text) for text in quoted]
 
 
 def _quoted(text: str) -> str:

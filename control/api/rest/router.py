@@ -88,6 +88,7 @@ class Router:
     ) -> None:
         context = handlers.context
         self._context = context
+        self._on_warning = handlers.on_warning
         self._authenticator = authenticator
         self._revocations = authenticator.revocations
         self._checks = checks
@@ -193,6 +194,9 @@ class Router:
         if request.flow is not None and isinstance(response, Response):
             for name, value in request.flow.headers:
                 response.headers[name] = value
+        if self._on_warning is not None:
+            for warning in responses.warnings_of(response.headers):
+                self._on_warning(f"{request.method} {request.target.partition('?')[0]}", warning)
         self._metrics.end(request, response.status, self._clock.monotonic() - started)
         return response
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import platform
+import socket
 import ssl
 from contextlib import suppress
 from typing import Any, Final
@@ -66,8 +67,8 @@ class RestServer:
         """Read the member's certificate again; the next handshake presents it. Raises OSError, ssl.SSLError."""
         self._tls.load_cert_chain(str(self._pki.certificate), str(self._pki.key))
 
-    async def start(self) -> None:
-        """Listen. Raises ListenError."""
+    async def start(self, bound: socket.socket | None = None) -> None:
+        """Listen. `bound` is a socket that already has the address. Raises ListenError."""
         host, _, port = self._address.rpartition(":")
         if host == "[::]":  # both families, as with gRPC: asyncio would listen only on IPv6
             host = ""
@@ -91,9 +92,10 @@ class RestServer:
                 loop, self._router.handle, server, self._bridge.protocol, self._ordinary, outbox, KEEPALIVE_S
             )
 
+        address: dict[str, Any] = {"sock": bound} if bound else {"host": host.strip("[]") or None, "port": int(port)}
         try:
             self._listener = await loop.create_server(
-                connection, host.strip("[]") or None, int(port), ssl=self._tls, backlog=BACKLOG, reuse_address=True
+                connection, **address, ssl=self._tls, backlog=BACKLOG, reuse_address=True
             )
         except OSError as error:
             reason = "the port is in use" if error.errno == EADDRINUSE else error.strerror

@@ -64,7 +64,7 @@ class Informers:
         self._subscribers: list[Callable[[Informer], None]] = []
         self._by_group: dict[tuple[str, str], Informer] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
-        self._started = False
+        self.started = False
 
     def __iter__(self) -> Iterator[Informer]:
         return iter(tuple(self._informers.values()))
@@ -133,7 +133,7 @@ class Informers:
             self._run(group, informer)
         for informer in self:
             await informer.cache.synced()
-        self._started = True
+        self.started = True
 
     async def follow(self, group: asyncio.TaskGroup, changed: Callable[[], asyncio.Event]) -> None:
         """Start and stop caches as custom kinds are added and removed.
@@ -166,7 +166,7 @@ class Informers:
             try:
                 await informer.cache.run()
             except ApiError as error:
-                if informer.cache.skip is None or not self._started:
+                if informer.cache.skip is None or not self.started:
                     raise
                 log.info("%s: %s", informer.kind, error)
             await asyncio.sleep(RETRY_S)

@@ -1,0 +1,1 @@
+"""A test cluster: one member with simulated nodes, in a child process of `steersman.testing.local_cluster`."""

@@ -1,0 +1,94 @@
+"""The parts of a test cluster, the order in which they start, and the calls that a test can make."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any, Final
+
+from control.ingress.gateway.definitions import gateway_class
+from control.member.member import Member
+from control.testcluster import setup, states
+from control.testcluster.nodes import Nodes
+from steersman._testing.protocol import Settings
+from steersman.clock import SystemClock, SystemEntropy
+
+POLL_S: Final = 0.002
+MAX_WARNINGS: Final = 1000  # different warnings that are kept until a test takes them
+
+
+class Cluster:
+    """A member on a free loopback port, with simulated nodes.
+
+    Attributes:
+        calls: The functions that the parent can call, by name. Their arguments and results are JSON.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        clock = SystemClock()
+        self._socket = socket.create_server((setup.HOST, 0))
+        config = setup.prepare(Path(settings.directory), self._socket.getsockname()[1], clock)
+        self._member = Member(config, clock, SystemEntropy())
+        self._member.handlers.on_warning = self._record_warning
+        self._nodes = Nodes(self._member, settings)
+        self._warnings: Counter[tuple[str, str]] = Counter()
+        self._saved: states.State = {}
+        self._saved_nodes: object = None
+        self.calls: dict[str, Callable[..., Awaitable[Any]]] = {
+            "save": self.save,
+            "reset": self.reset,
+            "take_warnings": self.take_warnings,
+            **self._nodes.calls,
+        }
+
+    async def start(self) -> None:
+        """Return when the cluster is ready, and save that state."""
+        await self._member.start(self._socket)
+        while not await self._member.is_ready():
+            await asyncio.sleep(POLL_S)
+        await self._nodes.start()
+        await _wait_until(self._is_complete)
+        await self.save()
+
+    def _is_complete(self) -> bool:
+        """Whether the leader has created the last built-in object. A reset to an earlier state would lose it for good."""
+        store, registry = self._member.store, self._member.context.registry
+        last = gateway_class()
+        for resource in registry.resources:
+            if resource.kind == last["kind"] and store.peek(resource.key("", last["metadata"]["name"])):
+                return self._member.controllers_started
+        return False
+
+    async def save(self) -> None:
+        self._saved = states.take(self._member.store)
+        self._saved_nodes = self._nodes.save()
+
+    async def reset(self) -> None:
+        """Return to the saved state.
+
+        The controllers start anew. Otherwise they would act on what they remember of the last test, such as queued
+        Events, back-offs and pods that they expect.
+        """
+        async with self._member.controllers_paused():
+            await states.restore(self._member.store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
+        await _wait_until(lambda: self._member.controllers_started)
+
+    def _record_warning(self, request: str, text: str) -> None:
+        if len(self._warnings) < MAX_WARNINGS:
+            self._warnings[request, text] += 1
+
+    async def take_warnings(self) -> list[str]:
+        """Return the warnings that clients were sent since the last call."""
+        warnings, self._warnings = self._warnings, Counter()
+        lines = []
+        for (request, text), count in warnings.items():
+            lines.append(f"{request}: {text}" if count == 1 else f"{request}: {text} ({count} times)")
+        return lines
+
+
+async def _wait_until(condition: Callable[[], bool]) -> None:
+    while not condition():
+        await asyncio.sleep(POLL_S)

@@ -1,0 +1,77 @@
+"""Saves the contents of a store, and returns to them.
+
+A store never goes back in time here. The difference is written as new revisions, one for each key. So every watch,
+cache and resourceVersion stays valid: watchers see deletions, additions and modifications, as if a client had made
+them. Admission, finalizers and grace periods do not apply.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from control.api.messages import uid_of, unstamped
+from control.registry import codec
+from control.registry.custom.definitions import DEFINITIONS
+from control.registry.kinds.core import NAMESPACES
+from control.store.interface import Cause, Delete, KeyValue, Put, Store, Txn
+from steersman.errors import ApiError
+
+State = Mapping[str, KeyValue]
+
+CAUSE: Final = Cause(0, "test-cluster-reset")
+MAX_ROUNDS: Final = 20  # a round is repeated if something was written meanwhile
+
+
+def take(store: Store) -> State:
+    return {kv.key: kv for kv in store.present("").kvs}
+
+
+async def restore(store: Store, saved: State, after_writing: Callable[[], None]) -> None:
+    """Make the store's contents equal to `saved`, apart from resource versions.
+
+    `after_writing` resets the writers that are still running. Raises ApiError if clients keep changing objects.
+    """
+    changes = difference(take(store), saved)
+    for _ in range(MAX_ROUNDS):
+        await store.commit([Txn((change,), CAUSE) for change in changes])
+        after_writing()
+        await store.barrier()
+        changes = difference(take(store), saved)
+        if not changes:
+            return
+    raise ApiError("Conflict", f"cannot reset the cluster: a client keeps changing {changes[0].key}. Stop it first")
+
+
+def difference(current: State, saved: State) -> list[Put | Delete]:
+    """Return the writes that turn `current` into `saved`.
+
+    An object that was replaced by another of the same name is deleted first, because a UID never changes.
+    """
+    deletions = [Delete(key) for key in current.keys() - saved.keys()]
+    puts = []
+    for key, wanted in saved.items():
+        existing = current.get(key)
+        if existing is not None and existing.mod_revision == wanted.mod_revision:
+            continue
+        put = _as_put(wanted)
+        if existing is not None and _as_put(existing) == put:
+            continue
+        if existing is not None and put.splice >= 0 and uid_of(existing.value) != uid_of(wanted.value):
+            deletions.append(Delete(key))
+        puts.append(put)
+    deletions.sort(key=lambda deletion: (_has_contents(deletion.key), deletion.key))
+    puts.sort(key=lambda put: (not _has_contents(put.key), put.key))
+    return [*deletions, *puts]
+
+
+def _has_contents(key: str) -> bool:
+    """Whether other objects can exist only while this one does."""
+    return key.startswith((NAMESPACES.prefix, DEFINITIONS.prefix))
+
+
+def _as_put(kv: KeyValue) -> Put:
+    """Return the write that stores a value again. An object gets the resourceVersion of that write."""
+    if (value := unstamped(kv.value)) is not None:
+        return Put(kv.key, value, codec.SPLICE)
+    return Put(kv.key, kv.value)

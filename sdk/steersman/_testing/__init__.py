@@ -1,0 +1,1 @@
+"""Clusters with a kubeconfig for tests. `steersman.testing` exports the public names."""
