@@ -16,6 +16,7 @@ from node.checks.system import System, exists, read_text
 from node.host import mounts
 from node.settings.pressure import DISK_RESERVE
 from steersman_common.checks.findings import Finding, error, ok, warning
+from steersman_common.mountpoints import unescaped
 
 MIN_FREE_BYTES: Final = 200 << 20  # enough for a cluster's log and one small image
 LOW_FREE_BYTES: Final = 2 << 30  # a few ordinary images
@@ -63,7 +64,7 @@ def mount_of(path: Path, table: list[list[str]]) -> tuple[str, str]:
     """The mount point and the file system type of a path."""
     mount_point, kind = "/", "unknown"
     for fields in table:
-        point = mounts.unescaped(fields[4])
+        point = unescaped(fields[4])
         # A later mount hides earlier ones at and below its mount point. The root may be listed after its children.
         if path.is_relative_to(point) and (point != "/" or mount_point == "/"):
             mount_point, kind = point, fields[fields.index("-") + 1]

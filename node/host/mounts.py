@@ -5,9 +5,10 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
-import re
 from contextlib import suppress
 from pathlib import Path
+
+from steersman_common.mountpoints import unescaped
 
 MS_RDONLY, MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REMOUNT, MS_BIND, MS_REC, MS_PRIVATE, MS_SHARED = (
     1,
@@ -124,11 +125,6 @@ def table() -> list[list[str]]:
     Field 2 is the device, and field 4 the mount point. Propagation tags start at field 6. The type follows "-".
     """
     return [line.split(" ") for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n") if line]
-
-
-def unescaped(point: str) -> str:
-    """Decode the escapes in a path from /proc/self/mountinfo."""
-    return re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), point)
 
 
 def mounts_below(root: Path) -> list[Path]:

@@ -18,7 +18,7 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import claims, diskimage, inventory, provisioned, shared
+from node.volumes import claims, diskimage, disks, inventory, provisioned, shared
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
 from steersman_common.trash import RESTORED_FROM
@@ -51,6 +51,8 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
     if shared.is_shared(volume) and not path.parent.is_mount():
         return None  # this node's mount says nothing about the data
     with provisioned.volume_lock(volume):
+        if reason := provisioned.disk_problem(volume, notes):
+            return _without_disk(volume, notes, reason)
         if provisioned.is_missing(volume, notes):
             layout = provisioned.expected_layout(volume, notes)
             return VolumeState(
@@ -58,6 +60,8 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
             )
         if not provisioned.has_data(volume, notes):
             return None
+        if not shared.is_shared(volume):
+            disks.remember(path.parent, notes)
         if not shared.is_shared(volume) or RESTORED_FROM in volume.metadata.annotations:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
@@ -77,6 +81,14 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
             )
             return replace(state, problem=local.READ_ONLY, message=message)
         return state
+
+
+def _without_disk(volume: PersistentVolume, notes: Path, reason: str) -> VolumeState | None:
+    layout = provisioned.expected_layout(volume, notes)
+    if not layout or local.LOSS_ACCEPTED in volume.metadata.annotations:
+        return None
+    message = f"The volume's data is missing on {local.node_of(volume)}, because {reason}"
+    return VolumeState(layout, recorded(volume).capacity, local.DATA_MISSING, message)
 
 
 def _smaller_capacity(volume: PersistentVolume) -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.volumes import provisioned
+from node.volumes import disks, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
@@ -40,6 +40,10 @@ class LocalPlugin(VolumePlugin):
         path = provisioned.prepare(use.volume, self._notes) if is_local(use.volume) else Path(use.source["path"])
         if not path.exists():
             raise ConfigError(f'path "{path}" does not exist')
+        if not is_local(use.volume) and path.is_dir():
+            if disks.is_empty(path):  # it may be the mount point of the volume's disk
+                disks.check(path, self._notes)
+            disks.remember(path, self._notes)
         if use.is_block and not path.is_block_device():
             raise ConfigError(
                 f'persistentvolume "{use.volume.name}" has volumeMode Block, but "{path}" is not a block device'

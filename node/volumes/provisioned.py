@@ -12,7 +12,7 @@ pod or the agent stops, or when the control plane stops sending the volume.
 
 The existence of data is recorded twice: in the agent's notes, and in an annotation of the PersistentVolume, which
 outlives this host (`health`). If either record exists but the data is missing, no pod may start with an empty volume
-until an administrator accepts the loss.
+until an administrator accepts the loss. While its disk is not mounted, a volume is neither created nor deleted (`disks`).
 
 `notes` is a directory in which one file per volume records its layout: a plain directory or a disk image.
 """
@@ -24,6 +24,7 @@ import dataclasses
 import logging
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,7 +35,7 @@ from node.host.commands import run
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, freezing, quota, shared, staging
+from node.volumes import copies, diskimage, disks, freezing, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -130,6 +131,24 @@ def is_missing(volume: PersistentVolume, notes: Path) -> bool:
     return bool(expected_layout(volume, notes)) and not accepted and not has_data(volume, notes)
 
 
+def disk_problem(volume: PersistentVolume, notes: Path) -> str:
+    """Return why this host cannot tell whether a local volume has data, or "" if it can."""
+    if shared.is_shared(volume):
+        return ""
+    with suppress(OSError):
+        if has_data(volume, notes):
+            return ""
+    return disks.problem(path_of(volume).parent, notes)
+
+
+def check_disk(volume: PersistentVolume, notes: Path) -> None:
+    """Raise ConfigError if this host cannot tell whether a volume has data."""
+    if shared.is_shared(volume):
+        shared.check(path_of(volume))
+    elif reason := disk_problem(volume, notes):
+        raise ConfigError(reason)
+
+
 def prepare(volume: PersistentVolume, notes: Path) -> Path:
     """Create and mount a volume if necessary, and return its directory or device.
 
@@ -141,6 +160,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
         path, image = path_of(volume), image_of(volume)
         if MOVING_TO in volume.metadata.annotations:
             raise ConfigError(moving_message(volume))
+        check_disk(volume, notes)
         if is_missing(volume, notes):
             raise ConfigError(missing_message(volume, path))
         if not has_data(volume, notes):
@@ -212,6 +232,8 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
     note, text = notes / volume.name, IMAGE if image_of(volume).exists() else ""
     if not note.exists() or note.read_text() != text:  # skip needless writes, which would fail on a full disk
         write_atomically(note, text)
+    if not shared.is_shared(volume):
+        disks.remember(path_of(volume).parent, notes)
 
 
 def copy(volume: PersistentVolume, notes: Path) -> None:
@@ -221,8 +243,7 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
         if expected_layout(volume, notes):
             return  # it was already copied; if that copy is lost, the source's newer data must not replace it
         if not path.exists() and not image_of(volume).exists():
-            if shared.is_shared(volume):
-                shared.check(path)
+            check_disk(volume, notes)
             make_directory(path.parent, Path(path.anchor))
             if staging.image_at(original).exists():
                 copies.copy_image(
@@ -342,14 +363,15 @@ def delete(volume: PersistentVolume, notes: Path, volumes: Iterable[PersistentVo
     """
     path = path_of(volume)
     with volume_lock(volume):  # a clone may be reading the volume
-        if shared.is_shared(volume):
-            shared.check(path)
+        erases = volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume)
+        if erases or shared.is_shared(volume):
+            check_disk(volume, notes)
         (notes / volume.name).unlink(missing_ok=True)
         if any(node_of(other) == node_of(volume) and not to_delete(other) for other in others_at_path(volume, volumes)):
             log.warning(
                 "the data of volume %s is not deleted, because another volume has the path %s", volume.name, path
             )
-        elif volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume):
+        elif erases:
             staging.remove(path)
             description_of(path).unlink(missing_ok=True)
             log.info("deleted the data of volume %s", volume.name)

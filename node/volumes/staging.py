@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.volumes import diskimage, quota
+from node.podspec.environment import ConfigError
+from node.volumes import diskimage, disks, quota
 from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
@@ -60,9 +61,10 @@ def _discard(note: Path) -> None:
     try:
         path = Path(note.read_text())
         if note.name == f"{NOTE_PREFIX}{path.name}":  # a power cut can leave a note incomplete
+            disks.check(path.parent, note.parent)
             remove(path)
             image_at(path.with_name(f".{path.name}")).unlink(missing_ok=True)  # an image that was being formatted
             note.with_name(path.name).unlink(missing_ok=True)  # the note of its layout
         note.unlink()
-    except OSError as error:
+    except (ConfigError, OSError) as error:
         log.warning("the temporary volume noted in %s cannot be deleted: %s", note, error)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, shared, staging
+from node.volumes import diskimage, disks, provisioned, shared, staging
 from node.volumes.usage import tree_size
 from steersman._files import sync_directory
 from steersman_common.localvolumes import LAYOUT
@@ -35,8 +35,10 @@ def release(trashed: TrashedVolume, notes: Path) -> bool:
     """Free the mount and the loop device of a trashed volume. Returns False if its data has been erased already."""
     volume, path = _volume(trashed), Path(trashed.path)
     with provisioned.volume_lock(volume):
+        provisioned.check_disk(volume, notes)
         if trashed.is_shared or _user_of(trashed) not in trashed.volume_uids:
             return True
+        disks.remember(path.parent, notes)
         if (image := provisioned.image_of(volume)).exists():
             mounts.unmount(path)
             diskimage.detach(image)
@@ -62,15 +64,14 @@ def erase(trashed: TrashedVolume, notes: Path) -> str:
     """Erase a volume that can no longer be restored. Returns why nothing was erased, or ""."""
     volume, path = _volume(trashed), Path(trashed.path)
     with provisioned.volume_lock(volume):
+        provisioned.check_disk(volume, notes)
         user = _user_of(trashed)
         if user is not None and user not in trashed.volume_uids:
             return "a newer PersistentVolume has used its data"
-        if trashed.is_shared:
-            shared.check(path)
         is_absent = user is None and LAYOUT in volume.metadata.annotations and not provisioned.has_data(volume, notes)
         staging.remove(_half_erased(path))
         provisioned.delete(volume, notes)
-        return f"there is no data at {path}, perhaps because its disk is not mounted" if is_absent else ""
+        return f"there is no data at {path}, perhaps because its disk was replaced" if is_absent else ""
 
 
 def erase_unconfirmed(trashed: TrashedVolume) -> bool:

@@ -52,8 +52,7 @@ def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
 
 def _source(volume: PersistentVolume, notes: Path) -> Path:
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
-    if shared.is_shared(volume):
-        shared.check(path)
+    provisioned.check_disk(volume, notes)
     if not provisioned.has_data(volume, notes):
         raise DataMissingError(f"the data of {volume.name} is missing at {path}")
     if provisioned.is_block(volume):

@@ -17,7 +17,7 @@ from node.host import mounts as kernel
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, inventory, provisioned, replaced, shared, staging
+from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
 from steersman._files import sync_directory
 from steersman_common.localvolumes import DIRECTORY, IMAGE, SIZE
@@ -63,6 +63,8 @@ class Restore:
     def _check(self) -> None:
         if shared.is_shared(self._volume):
             shared.check(self._path)
+        else:
+            disks.check(self._path.parent, self._notes)
         if self._has_data():
             if not self._overwrite:
                 raise DataExistsError(f"{self._path} already has data")

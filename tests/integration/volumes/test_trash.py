@@ -145,10 +145,17 @@ async def test_erased_data_leaves_no_files_and_never_comes_back_empty(host: Host
         host.file_in(restored(trashed))
 
 
-async def test_erasing_on_an_unmounted_disk_is_reported(host: Host) -> None:
+async def test_erasing_waits_for_a_disk_that_is_not_mounted(host: Host) -> None:
     trashed = host.deleted("pvc-1")
     mounts.unmount(host.parent)
-    assert "not mounted" in trashfiles.erase(trashed, host.notes)
+    with pytest.raises(ConfigError, match="not mounted"):
+        trashfiles.erase(trashed, host.notes)
+
+
+async def test_erasing_on_a_replaced_disk_is_reported(host: Host) -> None:
+    trashed = host.deleted("pvc-1")
+    mounts.mount_tmpfs(host.parent, "size=1m")
+    assert "there is no data" in trashfiles.erase(trashed, host.notes)
 
 
 @pytest.mark.parametrize(("layout", "connected"), [("directory", True), ("directory", False), ("shared", True)])

@@ -62,7 +62,7 @@ def test_the_policy_says_whether_data_goes_with_its_volume(tmp_path: Path, polic
     found = provisioned.prepare(volume, notes)
     provisioned.delete(volume, notes)
     assert found.exists() == stays
-    assert list(notes.iterdir()) == []
+    assert not (notes / volume.name).exists()
 
 
 async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(tmp_path: Path) -> None:

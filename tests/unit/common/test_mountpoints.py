@@ -1,4 +1,4 @@
-from node.host.mounts import unescaped
+from steersman_common.mountpoints import unescaped
 
 
 def test_a_mount_point_can_have_escapes_and_any_character():

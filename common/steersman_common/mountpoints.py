@@ -1,0 +1,58 @@
+"""Tells whether a directory is on the disk that it belongs on, or below the empty mount point of that disk.
+
+Whatever is written below an empty mount point fills the wrong disk, and is hidden when the right one returns.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Final
+
+FSTAB: Final = Path("/etc/fstab")
+
+
+def unescaped(point: str) -> str:
+    """Decode the escapes in a path from /proc/self/mountinfo or /etc/fstab."""
+    return re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), point)
+
+
+def mount_point_of(directory: Path) -> Path:
+    """Return the mount point of a directory, which need not exist yet. Bind mounts count. Linux only. Raises OSError."""
+    point = directory.resolve()
+    while not point.is_dir():
+        point = point.parent
+    mount = _mount_id(point)
+    while point != point.parent and _mount_id(point.parent) == mount:
+        point = point.parent
+    return point
+
+
+def _mount_id(directory: Path) -> str:
+    handle = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        lines = Path(f"/proc/self/fdinfo/{handle}").read_text(encoding="utf-8").splitlines()
+    finally:
+        os.close(handle)
+    return next((line for line in lines if line.startswith("mnt_id:")), "")
+
+
+def is_mounted(point: Path) -> bool:
+    """Whether a file system is mounted at a path. Linux only. Raises OSError."""
+    return mount_point_of(point) == point.resolve()
+
+
+def unmounted_in_fstab(directory: Path) -> Path | None:
+    """Return the mount point of a directory's disk if /etc/fstab lists it and it is not mounted. Raises OSError."""
+    if not hasattr(os, "O_PATH") or not os.access(FSTAB, os.R_OK):
+        return None
+    directory = directory.resolve()
+    for line in os.fsdecode(FSTAB.read_bytes()).splitlines():
+        fields = line.split()
+        if len(fields) < 3 or fields[0].startswith("#") or not fields[1].startswith("/"):
+            continue
+        point = Path(unescaped(fields[1]))
+        if directory.is_relative_to(point) and not is_mounted(point):
+            return point
+    return None
