@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import runpy
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         for package in ("control", "node"):
             sdk["generate"](root / "proto", f"{package}/**/*.proto", root)
         (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(sdk["schemas"](), mtime=0))
+        sys.path.insert(0, str(root))  # the dashboards' modules import each other
         runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"), run_name="__main__")
         if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
             build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"

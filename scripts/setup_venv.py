@@ -36,7 +36,6 @@ INPUTS: Final = (
     "generate.py",
     "control/api/pythonpolicies/definition.py",
     "control/ingress/gateway/definitions.py",
-    "monitoring/grafana/dashboards.py",
     "sdk/generate.py",
     "sdk/generate_models.py",
     "scripts/setup_venv.py",
@@ -63,7 +62,9 @@ def say(message: str) -> None:
 
 def fingerprint() -> str:
     """A digest of the files that decide what is installed."""
-    paths = [*(ROOT / name for name in INPUTS), *sorted(ROOT.glob("proto/**/*.proto"))]
+    paths = [ROOT / name for name in INPUTS]
+    for pattern in ("proto/**/*.proto", "monitoring/grafana/**/*.py"):
+        paths += sorted(ROOT.glob(pattern))
     return hashlib.sha256(b"".join(path.read_bytes() for path in paths) + bytes(ROOT)).hexdigest()[:16]
 
 

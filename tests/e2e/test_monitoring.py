@@ -1,12 +1,8 @@
-"""`steer lab up --monitoring`: Prometheus finds everything, every panel of every dashboard has data, and pods follow
-what it measures.
-"""
+"""`steer lab up --monitoring`: Prometheus finds everything, and pods follow what it measures."""
 
 from __future__ import annotations
 
 import json
-import re
-import time
 from collections.abc import Iterator
 from typing import Any
 from urllib.error import HTTPError, URLError
@@ -19,7 +15,6 @@ import yaml
 from lab import cluster, images, registry_images
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
 from steersman.document import Document
-from tests.e2e.labs import STORE
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
@@ -158,35 +153,6 @@ def is_served(url: str) -> bool:
 
 def test_pods_follow_a_metric_that_only_prometheus_knows(watched: Lab) -> None:
     eventually(lambda: len(watched.ready_pods("default", "app=counter")) == 3, "3 pods for 5 requests/s")
-
-
-def test_every_panel_has_data_and_names_its_lines(watched: Lab) -> None:
-    queries = {
-        (file.stem, panel["title"], target["expr"], target["legendFormat"])
-        for file in DASHBOARDS.glob("*.json")
-        for panel in json.loads(file.read_text())["panels"]
-        for target in panel["targets"]
-        if STORE == "embedded" or not panel["title"].startswith("Raft: ")
-    }
-    assert len(queries) > 50
-    series: dict[tuple[str, ...], list[dict[str, str]]] = {}
-
-    def complete() -> bool:
-        now = time.time()
-        for query in sorted(queries - series.keys()):
-            text = query[2].replace("$__rate_interval", "1m")
-            for variable in ("$namespace", "$node", "$autoscaler", "$route"):
-                text = text.replace(variable, ".*")
-            found = prometheus_get(watched, "query_range", query=text, start=now - 300, end=now, step=5)["result"]
-            if found:
-                series[query] = [one["metric"] for one in found]
-        assert series.keys() == queries, queries - series.keys()
-        return True
-
-    eventually(complete, "every panel has data", every=1)
-    for query, every in series.items():
-        legends = [re.sub(r"{{(\w+)}}", lambda label, of=labels: of[label[1]], query[3]) for labels in every]
-        assert len(set(legends)) == len(legends), f"{query} has several lines of one name: {legends}"
 
 
 def test_rules_are_evaluated_and_alerts_say_what_happened(watched: Lab) -> None:

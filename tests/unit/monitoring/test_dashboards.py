@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import json
+import re
 import types
 import typing
 from itertools import combinations
@@ -28,7 +29,7 @@ def misfits(value: Any, hint: Any, where: str) -> list[str]:
     if hint in (Any, object):
         return []
     if origin in (typing.Union, types.UnionType):
-        tried = [misfits(value, one, where) for one in arguments]
+        tried = [misfits(value, one, where) for one in arguments if value is None or one is not types.NoneType]
         return min(tried, key=len)
     if origin is typing.Literal:
         return [] if value in arguments else [f"{where}: {value!r} is none of {arguments}"]
@@ -40,6 +41,8 @@ def misfits(value: Any, hint: Any, where: str) -> list[str]:
         return [one for name, item in value.items() for one in misfits(item, arguments[1], f"{where}.{name}")]
     if issubclass(hint, enum.Enum):
         return [] if value in [one.value for one in hint] else [f"{where}: {value!r} is no {hint.__name__}"]
+    if isinstance(value, dict) and hasattr(hint, "from_json"):  # the SDK leaves some lists' items undecoded
+        value = hint.from_json(value)
     if not isinstance(value, (int, float) if hint is float else hint):
         return [f"{where}: {value!r} is no {hint.__name__}"]
     hints = typing.get_type_hints(hint) if hasattr(value, "to_json") else {}
@@ -87,3 +90,36 @@ def test_panels_have_ids_of_their_own_and_do_not_overlap(file: Path) -> None:
 def test_grafana_is_provisioned_with_the_source_that_the_dashboards_name() -> None:
     (source,) = yaml.safe_load((GRAFANA / "provisioning/datasources/steersman.yaml").read_text())["datasources"]
     assert (source["uid"], source["type"]) == (dashboards.SOURCE.uid, dashboards.SOURCE.type_val)
+
+
+def panels_of(kind: str) -> list[dict[str, Any]]:
+    return [panel for file in FILES for panel in json.loads(file.read_text())["panels"] if panel["type"] == kind]
+
+
+def test_released_dashboards_keep_their_addresses() -> None:
+    released = ("cluster", "control-plane", "scheduling", "nodes", "workloads", "network", "routes", "autoscaling")
+    assert {json.loads(file.read_text())["uid"] for file in FILES} >= {f"steersman-{name}" for name in released}
+
+
+def test_numbers_and_tables_use_instant_queries() -> None:
+    targets = [target for panel in (*panels_of("stat"), *panels_of("table")) for target in panel["targets"]]
+    assert {(target["instant"], target["range"]) for target in targets} == {(True, False)}
+
+
+def test_every_axis_has_a_unit() -> None:
+    units = {panel["title"]: panel["fieldConfig"]["defaults"]["unit"] for panel in panels_of("timeseries")}
+    assert [title for title, unit in units.items() if unit in ("none", "short", "ops")] == []
+
+
+def test_links_set_variables_that_their_dashboards_have() -> None:
+    variables = {board.name: board.variables.keys() for board in dashboards.BOARDS}
+    links = [link for file in FILES for link in re.findall(r'"/d/steersman-([a-z-]+)\?([^"]*)"', file.read_text())]
+    assert {board for board, _ in links} >= {"workloads", "workload", "pod", "nodes", "storage"}
+    for board, query in links:
+        assert set(re.findall(r"var-(\w+)=", query)) <= variables[board], (board, query)
+
+
+def test_links_read_columns_that_their_table_has() -> None:
+    for panel in panels_of("table"):
+        columns = panel["transformations"][-1]["options"]["renameByName"].values()
+        assert set(re.findall(r"__data\.fields\.(\w+)", json.dumps(panel))) <= set(columns), panel["title"]

@@ -1,0 +1,1 @@
+"""The dashboards' contents. Each starts with whether anything is wrong, then shows where, and then why."""

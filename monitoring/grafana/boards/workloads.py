@@ -1,0 +1,279 @@
+"""The dashboards of a namespace's workloads, of one workload, and of autoscalers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from monitoring.grafana import panels, queries
+from monitoring.grafana.boards import pods
+from monitoring.grafana.panels import Board, Label, Panel, Value, counted, graph, link, table
+from monitoring.grafana.queries import IN_NAMESPACE, STATE, active_pods, among, labelled, or_zero_line, rate
+
+OWNERS: Final = "namespace_workload_pod:kube_pod_owner:relabel"
+WORKLOAD_LABELS: Final = "namespace, workload_type, workload"
+OF_WORKLOAD: Final = f'{IN_NAMESPACE}, workload_type=~"$type", workload=~"$workload"'
+NO_PODS: Final = "No pods are running"
+
+# A workload's type -> the label with its name, and the metric with its number of pods.
+DESIRED: Final = {
+    "deployment": ("deployment", "kube_deployment_spec_replicas"),
+    "statefulset": ("statefulset", "kube_statefulset_replicas"),
+    "daemonset": ("daemonset", "kube_daemonset_status_desired_number_scheduled"),
+    "job": ("job_name", "kube_job_status_active"),
+}
+READY: Final = {
+    "deployment": ("deployment", "kube_deployment_status_replicas_ready"),
+    "statefulset": ("statefulset", "kube_statefulset_status_replicas_ready"),
+    "daemonset": ("daemonset", "kube_daemonset_status_number_ready"),
+}
+
+
+def _per_workload(metrics: dict[str, tuple[str, str]], name: str = ".*", kind: str = ".*") -> str:
+    """Combine one metric of each type of workload, under the labels that pods' owners have."""
+    parts = []
+    for workload_type, (label, metric) in metrics.items():
+        named = f'label_replace({metric}{{{IN_NAMESPACE}, {label}=~"{name}"}}, "workload", "$1", "{label}", "(.*)")'
+        parts.append(labelled(named, "workload_type", workload_type))
+    combined = f"max by ({WORKLOAD_LABELS}) ({' or '.join(parts)})"
+    if kind == ".*":
+        return combined
+    return f"({combined} and on (workload_type) {labelled('vector(1)', 'workload_type', kind)})"
+
+
+def _owned_pods(where: str) -> str:
+    """Return 1 for each active pod, with the labels of its workload."""
+    return among(f"topk by (namespace, pod) (1, {OWNERS}{{{where}}})", active_pods(IN_NAMESPACE))
+
+
+def _workload_table() -> Panel:
+    desired, ready = _per_workload(DESIRED), _per_workload(READY)
+    owned = _owned_pods(f'{IN_NAMESPACE}, workload_type=~"{"|".join(DESIRED)}"')
+    finished_jobs = f"{_per_workload({'job': DESIRED['job']})} == 0"
+    listed = f"{desired} unless {finished_jobs}"
+    columns = (
+        pods.NAMESPACE_COLUMN,
+        Label("Workload", "workload", link("workload", namespace="Namespace", type="Type", workload="Workload"), 200),
+        Label("Type", "workload_type", width=110),
+        Value("Desired", listed),
+        Value("Not ready", f"clamp_min({desired} - {ready}, 0)", colors=panels.ANY_IS_BAD),
+        *pods.usage_columns(owned, WORKLOAD_LABELS),
+    )
+    description = "Deployments, StatefulSets, DaemonSets and running Jobs."
+    return table("Workloads", listed, columns, description, empty="There are no workloads.", height=9)
+
+
+def _usage_by_pod(selected: str, legend: str) -> list[Panel]:
+    return [
+        graph(
+            f"{name} by pod",
+            {legend: queries.used(resource, selected, "namespace, pod")},
+            unit,
+            stacked=True,
+            empty=NO_PODS,
+        )
+        for resource, (name, unit) in pods.RESOURCES.items()
+    ]
+
+
+PODS: Final = active_pods(IN_NAMESPACE)
+CONTAINERS: Final = f'{IN_NAMESPACE}, container!=""'
+WORKLOADS: Final = Board(
+    "workloads",
+    "Workloads",
+    variables=pods.NAMESPACE_VARIABLE,
+    rows=(
+        pods.pod_numbers(PODS),
+        (pods.not_ready_table(PODS), pods.restart_table(PODS)),
+        (_workload_table(),),
+        (pods.pod_table(PODS),),
+        pods.usage_graphs(PODS),
+        *((panel,) for panel in _usage_by_pod(PODS, "{{namespace}}/{{pod}}")),
+        (
+            graph(
+                "Pods not ready by namespace",
+                {"{{namespace}}": or_zero_line(f"count by (namespace) {queries.not_ready(PODS)}", "namespace", STATE)},
+                counted("pods"),
+                stacked=True,
+            ),
+            graph(
+                "Waiting containers by reason",
+                {
+                    "{{reason}}": or_zero_line(
+                        f"sum by (reason) (kube_pod_container_status_waiting_reason{{{IN_NAMESPACE}}})", "reason", STATE
+                    )
+                },
+                counted("containers"),
+                stacked=True,
+            ),
+        ),
+        (
+            graph(
+                "Container restarts",
+                {
+                    "{{namespace}}": or_zero_line(
+                        f"sum by (namespace) ({queries.recent_restarts(IN_NAMESPACE)})", "namespace", STATE
+                    )
+                },
+                counted("restarts"),
+                "In the 10 minutes before each point.",
+                stacked=True,
+            ),
+            graph(
+                "Jobs",
+                {
+                    "running": queries.otherwise(f"count(kube_job_status_active{{{IN_NAMESPACE}}} > 0)", STATE),
+                    "complete": queries.otherwise(f'sum(kube_job_complete{{condition="true", {IN_NAMESPACE}}})', STATE),
+                    "failed": queries.otherwise(f'sum(kube_job_failed{{condition="true", {IN_NAMESPACE}}})', STATE),
+                },
+                counted("Jobs"),
+            ),
+        ),
+        (
+            graph(
+                "Memory usage / limit",
+                {
+                    "{{namespace}}/{{pod}} {{container}}": f"max by ({pods.CONTAINER})"
+                    f" (container_memory_working_set_bytes{{{CONTAINERS}}}"
+                    f" / (container_spec_memory_limit_bytes{{{CONTAINERS}}} > 0))"
+                },
+                panels.RATIO,
+                "At 100% the kernel kills the container.",
+                empty="No container has a memory limit",
+            ),
+        ),
+        (
+            graph(
+                "CPU throttling",
+                {
+                    "{{namespace}}/{{pod}} {{container}}": (
+                        f"{rate('container_cpu_cfs_throttled_periods_total', pods.CONTAINER, CONTAINERS)}"
+                        f" / ({rate('container_cpu_cfs_periods_total', pods.CONTAINER, CONTAINERS)} > 0)"
+                    )
+                },
+                panels.RATIO,
+                "The share of CPU periods in which the container reached its limit.",
+                empty="No container has run with a CPU limit",
+            ),
+        ),
+    ),
+)
+
+OWNED: Final = _owned_pods(OF_WORKLOAD)
+WORKLOAD: Final = Board(
+    "workload",
+    "Workload details",
+    variables={
+        "namespace": f"label_values({OWNERS}, namespace)",
+        "type": f"label_values({OWNERS}{{{IN_NAMESPACE}}}, workload_type)",
+        "workload": f'label_values({OWNERS}{{{IN_NAMESPACE}, workload_type=~"$type"}}, workload)',
+    },
+    single=True,
+    rows=(
+        pods.pod_numbers(OWNED),
+        (pods.pod_table(OWNED, height=7),),
+        pods.usage_graphs(OWNED),
+        _usage_by_pod(OWNED, "{{pod}}"),
+        (
+            graph(
+                "Replicas",
+                {
+                    "ready": queries.otherwise(f"count({among(OWNED, queries.READY_PODS)})", STATE),
+                    "desired": f"sum({_per_workload(DESIRED, '$workload', '$type')})",
+                },
+                counted("pods"),
+            ),
+        ),
+        (pods.restart_table(OWNED),),
+    ),
+)
+
+OF_AUTOSCALER: Final = f'{IN_NAMESPACE}, horizontalpodautoscaler=~"$autoscaler"'
+AUTOSCALER: Final = "{{namespace}}/{{horizontalpodautoscaler}}"
+NO_AUTOSCALERS: Final = "There are no autoscalers"
+
+
+def _autoscaler(metric: str, where: str = "") -> str:
+    matchers = queries.both(OF_AUTOSCALER, where)
+    return f"max by (namespace, horizontalpodautoscaler) (kube_horizontalpodautoscaler_{metric}{{{matchers}}})"
+
+
+def _scaled_pods() -> str:
+    """Return the pods of the workloads that the selected autoscalers scale."""
+    targets = []
+    for kind in ("Deployment", "StatefulSet", "ReplicaSet"):
+        info = f'kube_horizontalpodautoscaler_info{{{OF_AUTOSCALER}, scaletargetref_kind="{kind}"}}'
+        named = f'label_replace({info}, "workload", "$1", "scaletargetref_name", "(.*)")'
+        targets.append(labelled(named, "workload_type", kind.lower()))
+    return f"({_owned_pods(IN_NAMESPACE)} and on ({WORKLOAD_LABELS}) ({' or '.join(targets)}))"
+
+
+AUTOSCALING: Final = Board(
+    "autoscaling",
+    "Autoscaling",
+    variables={
+        **pods.NAMESPACE_VARIABLE,
+        "autoscaler": f"label_values(kube_horizontalpodautoscaler_info{{{IN_NAMESPACE}}}, horizontalpodautoscaler)",
+    },
+    rows=(
+        (
+            table(
+                "Autoscalers",
+                _autoscaler("info"),
+                (
+                    pods.NAMESPACE_COLUMN,
+                    Label("Autoscaler", "horizontalpodautoscaler"),
+                    Value(
+                        "Scaling",
+                        _autoscaler("status_condition", 'condition="ScalingActive", status="true"'),
+                        words={0: ("Inactive", panels.BAD), 1: ("Active", panels.GOOD)},
+                    ),
+                    Value("Current", _autoscaler("status_current_replicas")),
+                    Value("Desired", _autoscaler("status_desired_replicas")),
+                    Value("Minimum", _autoscaler("spec_min_replicas")),
+                    Value("Maximum", _autoscaler("spec_max_replicas")),
+                ),
+                "Scaling is inactive if a metric is missing, or the workload was scaled to zero.",
+                empty=f"{NO_AUTOSCALERS}.",
+                height=5,
+            ),
+        ),
+        (
+            graph(
+                "Pods",
+                {
+                    f"{AUTOSCALER}: current": _autoscaler("status_current_replicas"),
+                    f"{AUTOSCALER}: desired": _autoscaler("status_desired_replicas"),
+                    f"{AUTOSCALER}: maximum": _autoscaler("spec_max_replicas"),
+                },
+                counted("pods"),
+                empty=NO_AUTOSCALERS,
+            ),
+            graph(
+                "Metrics / their targets",
+                {
+                    AUTOSCALER
+                    + ": {{metric_name}}": f"kube_horizontalpodautoscaler_status_target_metric{{{OF_AUTOSCALER}}}"
+                    f" / kube_horizontalpodautoscaler_spec_target_metric{{{OF_AUTOSCALER}}}"
+                },
+                panels.RATIO,
+                "More pods are started while a metric is above 100% of its target.",
+                empty="No autoscaler has metrics",
+            ),
+        ),
+        (
+            graph(
+                "Pod CPU usage",
+                {"{{namespace}}/{{pod}}": queries.used("cpu", _scaled_pods(), "namespace, pod")},
+                panels.CORES,
+                stacked=True,
+                empty="No autoscaler has pods",
+            ),
+            graph(
+                "Age of node metrics",
+                {"{{node}}": "max by (node) (steersman_usage_age_seconds)"},
+                panels.SECONDS,
+                "Agents send usage metrics at every interval. Autoscalers ignore metrics older than three intervals.",
+            ),
+        ),
+    ),
+)
