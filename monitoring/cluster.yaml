@@ -20,6 +20,13 @@ metadata: {name: steersman-monitoring, labels: {app.kubernetes.io/name: promethe
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: steersman-monitoring}
 subjects: [{kind: ServiceAccount, name: prometheus, namespace: steersman-monitoring}]
 ---
+# A node under pressure evicts these pods after the applications' pods. They never preempt a pod.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata: {name: steersman-monitoring}
+value: 1000000000
+preemptionPolicy: Never
+---
 # Prometheus has no authentication, and its metrics describe every namespace.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -52,6 +59,7 @@ spec:
     metadata: {labels: {app.kubernetes.io/name: prometheus}}
     spec:
       serviceAccountName: prometheus
+      priorityClassName: steersman-monitoring
       securityContext:
         {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
       containers:
@@ -60,6 +68,7 @@ spec:
           ports: [{name: http, containerPort: 9090}]
           readinessProbe: {httpGet: {path: /-/ready, port: http}, periodSeconds: 2}
           resources: {requests: {cpu: 50m, memory: 128Mi}}
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /prometheus}
@@ -96,6 +105,7 @@ spec:
     metadata: {labels: {app.kubernetes.io/name: grafana}}
     spec:
       automountServiceAccountToken: false
+      priorityClassName: steersman-monitoring
       securityContext:
         {runAsNonRoot: true, runAsUser: 472, runAsGroup: 472, fsGroup: 472, seccompProfile: {type: RuntimeDefault}}
       containers:
@@ -106,9 +116,12 @@ spec:
             - {name: GF_ANALYTICS_REPORTING_ENABLED, value: "false"}
             # Grafana 13.2 would replace its Prometheus plug-in at start, and lose it if the download fails.
             - {name: GF_PLUGINS_PREINSTALL_AUTO_UPDATE, value: "false"}
+            # It would also download the latest version of several apps.
+            - {name: GF_PLUGINS_PREINSTALL_DISABLED, value: "true"}
           ports: [{name: http, containerPort: 3000}]
           readinessProbe: {httpGet: {path: /api/health, port: http}, periodSeconds: 2}
           resources: {requests: {cpu: 50m, memory: 384Mi}}
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/grafana}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,8 +48,11 @@ def documents(settings: Settings) -> list[Document]:
     _complete(objects["Deployment", "grafana"], settings.grafana_image, files)
     objects["Service", "grafana"]["spec"]["type"] = settings.service_type
     if settings.prometheus_url:
-        return [namespace, *files, *(document for (_, name), document in objects.items() if name == "grafana")]
-    prometheus_files = _prometheus_files()
+        grafana = [document for (_, name), document in objects.items() if name == "grafana"]
+        return [namespace, objects["PriorityClass", NAMESPACE], *files, *grafana]
+    _prefer_node_of("prometheus", objects["Deployment", "grafana"])
+    _prefer_node_of("grafana", objects["Deployment", "prometheus"])
+    prometheus_files = _prometheus_files(_major_version(settings.prometheus_image))
     container = _complete(objects["Deployment", "prometheus"], settings.prometheus_image, prometheus_files)
     retained = int(float(quantity.parse(settings.storage)) * RETAINED_SHARE)
     container["args"].append(f"--storage.tsdb.retention.size={retained}B")
@@ -63,6 +67,21 @@ def _complete(deployment: Document, image: str, files: list[Document]) -> Docume
     template["metadata"]["annotations"] = {"checksum/config": checksum}
     template["spec"]["containers"][0]["image"] = image
     return template["spec"]["containers"][0]
+
+
+def _prefer_node_of(name: str, deployment: Document) -> None:
+    """Have a Deployment's pod, and thus its local volume, join another one, so that only one node matters.
+
+    A required affinity would keep the pod from starting if the two volumes are already on different nodes.
+    """
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app.kubernetes.io/name": name}}}
+    preference = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
+    deployment["spec"]["template"]["spec"]["affinity"] = {"podAffinity": preference}
+
+
+def _major_version(image: str) -> int:
+    """Read Prometheus' major version from its image's tag. Tags such as `latest` count as version 3."""
+    return 2 if re.search(r":v?2(?:[.@-][^/]*)?$", image) else 3
 
 
 def _grafana_files(prometheus_url: str) -> list[Document]:
@@ -88,16 +107,17 @@ def _literal(text: str) -> str:
     return text.replace("$", "$$")
 
 
-def _prometheus_files() -> list[Document]:
+def _prometheus_files(major_version: int) -> list[Document]:
     """Return Prometheus' ConfigMaps. The configuration for hosts is adapted to a pod and its service account."""
-    text = configuration.render(SCRAPE_INTERVAL, major_version=3)
+    text = configuration.render(SCRAPE_INTERVAL, major_version)
     config = yaml.safe_load(text.replace("kubernetes:6443", "kubernetes.default.svc:443"))
     config["rule_files"] = ["/etc/prometheus-rules/*.yml"]
     for job in config["scrape_configs"]:
         for client in (job, *job.get("http_sd_configs", ())):
             if "tls_config" in client:
                 client["tls_config"] = {"ca_file": f"{CREDENTIALS}/ca.crt"}
-                client["authorization"] = {"credentials_file": f"{CREDENTIALS}/token"}
+                # In service discovery, Prometheus 2 has no default for the type.
+                client["authorization"] = {"type": "Bearer", "credentials_file": f"{CREDENTIALS}/token"}
     return [
         _config_map("prometheus", {"prometheus.yml": yaml.safe_dump(config, sort_keys=False)}),
         _config_map("prometheus-rules", _read((configuration.DIRECTORY / "rules").glob("*.yml"))),

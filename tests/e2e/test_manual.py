@@ -5,6 +5,7 @@ A user with sudo types them on the workstation of a test world. All pages share 
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import shutil
@@ -21,6 +22,7 @@ import pytest
 from lab import images
 from lab.topology import Topology
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
+from monitoring.targets import POOLS
 from tests.e2e.raised import ROOT, STEER
 from tests.e2e.workstation import UID, USER, Workstation, workstation
 from tests.support import copies
@@ -107,9 +109,9 @@ class Reader:
             process.wait()
 
 
-def stand_in(port: int, *paths: str) -> images.BuiltImage:
+def stand_in(port: int, *paths: str, answer: str = "ok") -> images.BuiltImage:
     """An image whose server answers these health checks."""
-    pages = [images.File(f"/www{path}", b"ok") for path in paths]
+    pages = [images.File(f"/www{path}", answer.encode()) for path in paths]
     server = ("sh", "-c", f"trap exit TERM; httpd -f -p {port} -h /www & wait", "sh")
     return images.build([images.busybox_files(), pages], entrypoint=server, env=("PATH=/bin",))
 
@@ -118,7 +120,8 @@ def stand_in(port: int, *paths: str) -> images.BuiltImage:
 def reader() -> Iterator[Reader]:
     with workstation() as station:
         reader = Reader(station, station.new_lab())
-        station.world.images.add(PROMETHEUS_IMAGE, stand_in(9090, "/-/ready"))
+        scraped = json.dumps({"data": {"activeTargets": [{"scrapePool": pool, "health": "up"} for pool in POOLS]}})
+        station.world.images.add(PROMETHEUS_IMAGE, stand_in(9090, "/-/ready", "/api/v1/targets", answer=scraped))
         station.world.images.add(GRAFANA_IMAGE, stand_in(3000, "/api/health", "/api/datasources/uid/prometheus/health"))
         shutil.copytree(ROOT / "examples", reader.clone / "examples")
         os.chown(reader.clone, UID, UID)

@@ -1,21 +1,120 @@
-"""`steer monitoring install` checks Grafana's data source."""
+"""Where `steer monitoring install` puts its pods, what an update keeps, and how it waits."""
 
-from contextlib import nullcontext
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from monitoring import installation
 from monitoring.installation import Part, Status
+from monitoring.manifests import NAMESPACE, Settings
+from steersman.testing import simulated_cluster
+from steersman.types import Deployment, Event, Node, Pod
 
 
-@pytest.mark.parametrize(("codes", "ready"), [([400, 200], True), ([401], True), ([404, 404], False)])
-async def test_a_broken_data_source_fails_and_a_rejected_password_is_tried_once(monkeypatch, codes, ready):
-    replies = ((code, "Plugin not registered") for code in codes)
-    monkeypatch.setattr(installation, "_data_source_health", lambda *_: next(replies, (500, "one request too many")))
-    monkeypatch.setattr(installation, "DATA_SOURCE_ATTEMPTS", 2)
-    monkeypatch.setattr(installation, "POLL_S", 0)
-    client = SimpleNamespace(port_forward=lambda *_: nullcontext(0))
-    status = await installation.check_data_source(client, Status((Part("grafana", ready=True),), "", "secret"), print)
-    assert status.parts[0].ready == ready
-    assert ("Plugin not registered" in status.lines()[0]) != ready
+@pytest.fixture
+def cluster():
+    with simulated_cluster(nodes=3) as simulated:
+        yield simulated
+
+
+async def installed(cluster, settings):
+    await installation.install(cluster.async_client, settings)
+    cluster.settle()
+    return await installation.status(cluster.async_client)
+
+
+async def test_grafana_and_prometheus_share_a_node(cluster):
+    status = await installed(cluster, Settings())
+    assert len({part.node for part in status.parts}) == 1
+    assert (status.ready, status.warnings) == (True, ())
+
+
+async def test_volumes_on_two_nodes_stay_in_use_and_get_a_warning(cluster):
+    (grafana,) = (await installed(cluster, Settings(prometheus_url="http://elsewhere:9090"))).parts
+    cluster.client.patch("nodes", grafana.node, {"spec": {"unschedulable": True}})
+    prometheus, _ = (await installed(cluster, Settings())).parts
+    cluster.client.patch("nodes", grafana.node, {"spec": {"unschedulable": False}})
+    status = await installed(cluster, Settings(prometheus_image="prometheus:newer"))
+    assert [(part.ready, part.node) for part in status.parts] == [(True, prometheus.node), (True, grafana.node)]
+    assert f"steer volume move -n {NAMESPACE} grafana --to {prometheus.node}" in status.warnings[0]
+
+
+async def test_a_smaller_volume_is_refused_before_prometheus_gets_a_lower_size_limit(cluster):
+    await installed(cluster, Settings(storage="8Gi"))
+    before = cluster.client.get(Deployment, "prometheus", NAMESPACE)
+    with pytest.raises(installation.ShrinkError, match="has 8Gi"):
+        await installation.install(cluster.async_client, Settings(storage="5Gi"))
+    assert cluster.client.get(Deployment, "prometheus", NAMESPACE).spec == before.spec
+
+
+async def test_an_update_keeps_the_password_the_size_and_the_address(cluster):
+    first = await installed(cluster, Settings(storage="8Gi", service_type="NodePort"))
+    kept = await installation.installed_settings(cluster.async_client)
+    second = await installed(cluster, Settings(grafana_image="grafana:newer", **kept))
+    assert kept == {"storage": "8Gi", "service_type": "NodePort"}
+    assert (second.password, second.url) == (first.password, first.url)
+
+
+def client_with(container_status, *events, node_ready="True"):
+    """A client that has Grafana's pod on node-1, with events of these reasons."""
+    pod = {
+        "metadata": {"name": "grafana-1"},
+        "spec": {"nodeName": "node-1", "containers": [{"name": "grafana", "image": "grafana:13"}]},
+        "status": {"phase": "Pending", "containerStatuses": [{"name": "grafana", **container_status}]},
+    }
+    node = {"metadata": {"name": "node-1"}, "status": {"conditions": [{"type": "Ready", "status": node_ready}]}}
+    objects = {
+        Pod: [Pod.from_dict(pod)],
+        Node: [Node.from_dict(node)],
+        Event: [Event.from_dict({"metadata": {"name": reason}, "reason": reason}) for reason in events],
+    }
+
+    async def list_objects(kind, *_, **__):
+        return objects[kind]
+
+    return SimpleNamespace(list=list_objects)
+
+
+GRAFANA = Deployment.from_dict({"metadata": {"name": "grafana"}})
+CREATING = {"state": {"waiting": {"reason": "ContainerCreating"}}}
+
+
+@pytest.mark.parametrize(
+    ("events", "node_ready", "image"),
+    [
+        (["Scheduled", "Pulling"], "True", "grafana:13"),
+        (["Scheduled"], "True", ""),
+        (["Pulling", "Pulled"], "True", ""),
+        (["Pulling"], "Unknown", ""),
+    ],
+)
+async def test_a_download_lasts_from_pulling_to_pulled_on_a_ready_node(events, node_ready, image):
+    part = await installation._part(client_with(CREATING, *events, node_ready=node_ready), GRAFANA)
+    assert part.downloading == image
+
+
+async def test_a_crash_loop_fails_with_the_last_line_of_the_log():
+    crashing = {
+        "restartCount": 2,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": {"exitCode": 2, "message": "starting\nerror loading config\n"}},
+    }
+    part = await installation._part(client_with(crashing), GRAFANA)
+    assert part.failed
+    assert "code 2: error loading config" in part.problem
+
+
+@pytest.mark.parametrize(("image", "ready"), [("grafana:13", True), ("", False)])
+async def test_the_timeout_does_not_run_during_a_download(monkeypatch, image, ready):
+    waiting = Part("grafana", ready=False, problem="node-1 is downloading grafana:13", downloading=image)
+    parts = iter([waiting] * 5 + [replace(waiting, ready=True, downloading="")])
+
+    async def status(_client):
+        return Status((next(parts),), "", "secret")
+
+    monkeypatch.setattr(installation, "status", status)
+    monkeypatch.setattr(installation, "POLL_S", 0.002)
+    lines = []
+    assert (await installation.wait(None, 0.001, lines.append)).ready == ready
+    assert (waiting.problem in lines) == ready

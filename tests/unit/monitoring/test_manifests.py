@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 import yaml
 
 from control.registry import REGISTRY, STRICT
@@ -54,3 +55,24 @@ def test_the_pods_configuration_is_valid_and_uses_its_service_account(tmp_path: 
     command = ["promtool", "check", "config", "--syntax-only", str(tmp_path / "prometheus.yml")]
     checked = subprocess.run(command, capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stdout + checked.stderr
+
+
+@pytest.mark.parametrize(
+    ("image", "version"),
+    [
+        ("prom/prometheus:v2.55.1", 2),
+        ("registry.test:2000/prometheus:2.42@sha256:abc", 2),
+        ("registry.test:2/prometheus", 3),
+        ("prometheus:2026-01", 3),
+        ("prom/prometheus:v3.2.1", 3),
+    ],
+)
+def test_the_images_tag_selects_the_configuration(image: str, version: int) -> None:
+    text = by_name(Settings(prometheus_image=image))["ConfigMap/prometheus"]["data"]["prometheus.yml"]
+    assert ("fallback_scrape_protocol" in text) == (version == 3)
+
+
+def test_discovery_names_the_type_of_its_token() -> None:
+    config = yaml.safe_load(by_name(Settings())["ConfigMap/prometheus"]["data"]["prometheus.yml"])
+    discoveries = [discovery for job in config["scrape_configs"] for discovery in job.get("http_sd_configs", ())]
+    assert {discovery["authorization"]["type"] for discovery in discoveries} == {"Bearer"}

@@ -22,8 +22,8 @@
   no_log: true
   when: not monitoring_grafana_database.stat.exists and not ansible_check_mode
 
-# Grafana 13.2 replaces its Prometheus plug-in at start, and loses it if the download fails.
-- name: Turn off Grafana's automatic plug-in updates
+# Grafana 13.2 replaces its Prometheus plug-in at start, and loses it if the download fails. It also downloads several apps.
+- name: Turn off Grafana's automatic plug-in downloads
   steersman_files:
     files:
       - { path: /etc/systemd/system/grafana-server.service.d, directory: true }
@@ -31,6 +31,7 @@
         content: |
           [Service]
           Environment=GF_PLUGINS_PREINSTALL_AUTO_UPDATE=false
+          Environment=GF_PLUGINS_PREINSTALL_DISABLED=true
   register: monitoring_plugins
 
 - name: Install Grafana

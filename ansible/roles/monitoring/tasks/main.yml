@@ -97,6 +97,23 @@
     state: "{{ 'restarted' if monitoring_written.readers or monitoring_rules is changed else 'started' }}"
   when: not ansible_check_mode
 
+- name: Wait until Prometheus scrapes the control plane
+  ansible.builtin.uri: { url: "http://127.0.0.1:9090/api/v1/targets?state=active", use_proxy: false }
+  register: monitoring_targets
+  until: monitoring_unscraped_jobs | length == 0
+  retries: 45
+  delay: 2
+  failed_when: false
+  when: not ansible_check_mode
+
+- name: Report that Prometheus cannot scrape the control plane
+  ansible.builtin.fail:
+    msg: >-
+      Prometheus has no working target in these jobs: {{ monitoring_unscraped_jobs | join(', ') }}.
+      {{ monitoring_active_targets | map(attribute='lastError') | select | first | default('') }}
+      See `journalctl -u prometheus` on {{ inventory_hostname }}, which must reach the members' port 6443.
+  when: not ansible_check_mode and monitoring_unscraped_jobs | length > 0
+
 - name: Check whether a Grafana package is available
   ansible.builtin.command: apt-cache show --no-all-versions grafana
   register: monitoring_grafana

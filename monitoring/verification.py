@@ -1,0 +1,96 @@
+"""Checks through port forwarding that ready pods do their work: Prometheus scrapes, and Grafana can query it.
+
+Only `install` does this. If Grafana's password was changed, repeated logins by `status` would lock the account.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import http.client
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+from typing import Final
+
+from monitoring import targets
+from monitoring.installation import POLL_S, PORT, USER, Status
+from monitoring.manifests import NAMESPACE
+from steersman.client import AsyncClient
+from steersman.types import Node
+
+PROMETHEUS_PORT: Final = 9090
+DATA_SOURCE_ATTEMPTS: Final = 20  # a new Prometheus pod takes a moment to become reachable
+REQUEST_TIMEOUT_S: Final = 40.0  # longer than Grafana waits for Prometheus
+SCRAPE_TIMEOUT_S: Final = 75.0  # discovery and the first scrape take up to 35 s, and may fail once
+SCRAPE_POLL_S: Final = 1.0
+HEALTH_PATH: Final = "/api/datasources/uid/prometheus/health"
+PROXY_PATH: Final = "/api/datasources/proxy/uid/prometheus"
+
+
+async def check_targets(client: AsyncClient, current: Status, progress: Callable[[str], None]) -> Status:
+    """Wait until the installed Prometheus scrapes the cluster, and mark it as failed otherwise. Raises ApiError."""
+    progress("waiting for Prometheus' first scrapes")
+    deadline = asyncio.get_running_loop().time() + SCRAPE_TIMEOUT_S
+    async with client.port_forward("service/prometheus", PROMETHEUS_PORT, NAMESPACE) as port:
+        while True:
+            ready_nodes = {node.name for node in await client.list(Node) if node.ready}
+            _, reply = await asyncio.to_thread(_get, port, targets.TARGETS_PATH)
+            problem = targets.scrape_problem(reply, ready_nodes)
+            if not problem:
+                progress("Prometheus scrapes the cluster")
+                return current
+            if asyncio.get_running_loop().time() > deadline:
+                return current.failing("prometheus", problem)
+            await asyncio.sleep(SCRAPE_POLL_S)
+
+
+async def check_data_source(
+    client: AsyncClient, current: Status, progress: Callable[[str], None], *, external: bool = False
+) -> Status:
+    """Have Grafana query Prometheus, and mark Grafana as failed if it cannot. Raises ApiError.
+
+    With `external`, Prometheus is the user's own, and the result warns if it does not scrape the cluster.
+    """
+    progress("checking Grafana's data source")
+    deadline = asyncio.get_running_loop().time() + REQUEST_TIMEOUT_S
+    async with client.port_forward("service/grafana", PORT, NAMESPACE) as port:
+        for _ in range(DATA_SOURCE_ATTEMPTS):
+            code, reply = await asyncio.to_thread(_get, port, HEALTH_PATH, current.password)
+            if code in (401, 403):
+                progress("the data source was not checked, because Grafana no longer accepts the initial password")
+                return current
+            if code == 200:
+                return await _check_external_targets(port, current) if external else current
+            if asyncio.get_running_loop().time() > deadline:
+                break
+            await asyncio.sleep(POLL_S)
+    return current.failing("grafana", f"it cannot query Prometheus: {reply[:500]}")
+
+
+async def _check_external_targets(port: int, current: Status) -> Status:
+    _, reply = await asyncio.to_thread(_get, port, PROXY_PATH + targets.UP_PATH, current.password)
+    try:
+        missing = targets.missing_jobs(reply)
+    except ValueError:
+        warning = f"cannot tell whether your Prometheus scrapes the cluster: {reply[:200]}"
+    else:
+        if not missing:
+            return current
+        warning = (
+            f"your Prometheus has no working target in these jobs: {', '.join(missing)}. The dashboards stay empty "
+            "until it has the configuration and the rules from Steersman's directory monitoring/prometheus"
+        )
+    return replace(current, warnings=(*current.warnings, warning))
+
+
+def _get(port: int, path: str, password: str = "") -> tuple[int, str]:
+    """Return the status code and the reply, or 0 and the connection error."""
+    login = {"Authorization": f"Basic {base64.b64encode(f'{USER}:{password}'.encode()).decode()}"} if password else {}
+    try:
+        with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=REQUEST_TIMEOUT_S)) as connection:
+            connection.request("GET", path, headers=login)
+            response = connection.getresponse()
+            return response.status, response.read().decode(errors="replace").strip()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, str(error)
