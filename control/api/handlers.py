@@ -30,9 +30,9 @@ from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
+from control.api.writes.manifests import Apply, Create, Update
 from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, PROPAGATION, posted_to, revision_of
 from control.api.writes.patches import Patch
-from control.api.writes.plans import Apply, Create, Update
 from control.ca.identity import Caller
 from control.registry import Registry, Resource
 from control.registry.kinds.core import BINDINGS

@@ -60,6 +60,10 @@ class Selection:
         self._by_key = tuple(r for r in parsed.requirements if r.key in (NAME, NAMESPACE))
         self._by_document = tuple(r for r in parsed.requirements if r.key not in (NAME, NAMESPACE))
 
+    def warnings(self) -> list[str]:
+        """Return the warnings for a field selector that Kubernetes would refuse or read differently."""
+        return fields.warnings(self._resource, self.fields, self.field_text)
+
     def __bool__(self) -> bool:
         return bool(self.labels) or bool(self.fields)
 

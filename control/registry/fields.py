@@ -60,11 +60,11 @@ def parse(resource: Resource, text: str) -> Selector:
     return Selector(requirements)
 
 
-def warnings(resource: Resource, text: str) -> list[str]:
-    """Return a warning for each part of a valid field selector that Kubernetes would refuse or read differently."""
+def warnings(resource: Resource, selector: Selector, text: str) -> list[str]:
+    """Return a warning for each part of a selector, parsed from `text`, that Kubernetes would refuse or misread."""
     messages = [
         f"Kubernetes cannot select {resource.plural} by {requirement.key}, and refuses this field selector"
-        for requirement in parse_fields(text).requirements
+        for requirement in selector.requirements
         if (resource.qualified, requirement.key) in _EXTENSIONS
     ]
     if not _is_strict(text):

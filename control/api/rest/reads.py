@@ -32,7 +32,7 @@ from control.api.rest.responses import Response
 from control.api.rest.serialized import SerializedObjects
 from control.api.selection import Selection
 from control.config import sizing
-from control.registry import Resource, fields
+from control.registry import Resource
 from control.registry.scale import scale_warnings
 from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError
@@ -95,7 +95,7 @@ class ReadHandlers:
 
         def response() -> Response:
             body = self.represent_list(resource, listing, values, representation, query)
-            warnings = fields.warnings(resource, selection.field_text)
+            warnings = selection.warnings()
             return responses.of_bytes(request, query, body, representation, warnings=warnings)
 
         joined_only = representation.kind is WHOLE and representation.media == JSON_TYPE

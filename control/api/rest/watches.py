@@ -41,7 +41,6 @@ from control.api.rest.request import Request
 from control.api.rest.responses import CACHE_CONTROL
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, subprotocols, while_open
 from control.api.selection import Selection
-from control.registry import fields
 from control.store.interface import Event, EventBatch
 from control.transport import metrics
 from steersman.clock import Entropy
@@ -95,7 +94,7 @@ class WatchHandlers:
                     key = resource.prefix, target.namespace, selection.labels, selection.fields, representation
                     shared = self._shared.setdefault(key, SharedChunks(selection, encoder))
                     stream.forward(bound(shared.send, connection.transport))
-                warnings = fields.warnings(resource, options.fields)
+                warnings = selection.warnings()
                 if resource.deprecation:
                     warnings.append(resource.deprecation)
                 return await self._send(connection, options, stream, encoder, warnings)

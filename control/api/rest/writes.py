@@ -27,7 +27,6 @@ from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.writes.parameters import MAX_INT64, revision_of
 from control.ca.identity import Caller
-from control.registry import fields
 from control.registry.kinds.core import BINDINGS
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2 as pb
@@ -170,7 +169,7 @@ class WriteHandlers:
     ) -> Response:
         """Delete the objects that match the list options."""
         options = list_options(query)
-        selection_of(target, options)  # rejects malformed selectors
+        selection = selection_of(target, options)  # rejects malformed selectors
         message = pb.DeleteCollectionRequest(
             list=pb.ListRequest(
                 type=type_of(target),
@@ -189,7 +188,7 @@ class WriteHandlers:
         if resource.serializer is not None:
             values = [resource.serializer.item(value) for value in values]
         body = joined(f"{resource.kind}List", resource.api_version, listing, values)
-        warnings = fields.warnings(resource, options.fields)
+        warnings = selection.warnings()
         return responses.of_bytes(request, query, body, representation, warnings=warnings)
 
     def _call_leader(

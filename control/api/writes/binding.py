@@ -13,6 +13,7 @@ from control.api.writes.engine import Keys, Plan
 from control.api.writes.options import write_options
 from control.api.writes.parameters import DEFAULT_NAMESPACE, posted_to
 from control.api.writes.plans import CHANGED, Change
+from control.api.writes.posted import addressed, admit_posted
 from control.ca.identity import Caller
 from control.registry import Resource
 from control.store.interface import Put
@@ -81,25 +82,15 @@ class Binding(Change):
 
     async def _admitted(self, binding: Document, namespace: str, name: str, warnings: list[str]) -> Document:
         """Return the Binding as webhooks and policies leave it. Adds to `warnings`. Raises ApiError."""
-        context = self._context
-        resource = self._bindings_resource or self._resource
-        webhooks = context.webhooks_for(resource)
-        if webhooks is None:
-            return binding
-        binding = {"apiVersion": "v1", "kind": "Binding", **registry.copy(binding)}
-        metadata = binding.get("metadata")
-        binding["metadata"] = {**(metadata if isinstance(metadata, dict) else {}), "name": name, "namespace": namespace}
         request = admission.Request(
             admission.CREATE,
-            resource,
-            binding,
+            self._bindings_resource or self._resource,
+            addressed({"apiVersion": "v1", "kind": "Binding", **binding}, namespace, name),
             subresource="binding" if self._bindings_resource is None else "",
             caller=self._caller,
             dry_run=self._dry_run,
             warnings=warnings,
             options=write_options(self._options),
         )
-        view = context.admission_view(context.namespace_of(resource, binding))
-        await webhooks.mutate(request, view, self._webhook_responses)
-        await webhooks.validate(request, view, self._webhook_responses)
+        await admit_posted(self._context, request, self._webhook_responses)
         return request.subject

@@ -23,6 +23,7 @@ from control.api.context import ApiContext
 from control.api.writes.allocation import Allocator
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Keys, Op
+from control.api.writes.posted import addressed, admit_posted
 from control.ca.identity import Caller
 from control.store.interface import KeyValue, Put
 from steersman.clock import rfc3339
@@ -86,16 +87,11 @@ class Eviction(Deletion):
     async def admit(self, old: Document, current: KeyValue) -> list[str]:  # noqa: ARG002 - admission sees the Eviction
         """An eviction is admitted as the creation of an Eviction, not as the deletion of a pod."""
         context, pods = self._context, self._resource
-        metadata = {**(self._document.get("metadata") or {}), "name": self._request.name}
-        eviction = {**self._document, "metadata": {**metadata, "namespace": self._request.namespace}}
+        eviction = addressed(self._document, self._request.namespace, self._request.name)
         dry_run = self._request.options.dry_run
         request = admission.Request(admission.CREATE, pods, eviction, None, "eviction", self._caller, dry_run)
-        view = context.admission_view(context.namespace_of(pods, eviction))
-        admission.admit(request, view)
-        webhooks = context.webhooks_for(pods)
-        if webhooks is not None:
-            await webhooks.mutate(request, view, self._webhook_responses)
-            await webhooks.validate(request, view, self._webhook_responses)
+        admission.admit(request, context.admission_view(context.namespace_of(pods, eviction)))
+        await admit_posted(context, request, self._webhook_responses)
         return request.warnings
 
     def touch(self, pod: Document) -> bool:

@@ -1,4 +1,4 @@
-"""Plans for create, update, apply and patch requests. The module `engine` executes the plans.
+"""The steps that create, update, apply and patch requests share. The module `engine` executes their plans.
 
 Every request ends in `Change.created` if the object is new, or in `Change.changed` if it exists. Both run the same
 steps: mutating admission, system fields and validation, address allocation, validating webhooks, quota and encoding.
@@ -7,8 +7,6 @@ terminating object deletes the object.
 
 A request with a resourceVersion fails with a conflict if the object has changed since that version. Any other request
 is planned again on the newer state, so concurrent patches of different fields all succeed.
-
-The module is long because the steps for new and existing objects are best read side by side with their callers.
 """
 
 from __future__ import annotations
@@ -25,23 +23,20 @@ from control.api import conversion
 from control.api.audit import annotate
 from control.api.context import ApiContext, DynamicAdmission, cause_of, mode_of
 from control.api.messages import describe, object_of, object_of_kv, uid_of, without_revision
-from control.api.reads.objects import unknown_subresource
 from control.api.writes import builtin_definitions, restorations
 from control.api.writes.allocation import ALLOCATING_RESOURCES, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
 from control.api.writes.options import write_options
-from control.api.writes.parameters import UNNAMED, named_in
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
-from control.registry import Resource, codec, managedfields, unsupported
+from control.registry import Resource, managedfields, unsupported
 from control.registry.kinds.core import NAMESPACES
 from control.registry.managedfields import Entry, same_but_time
 from control.registry.metadata import is_same_but_owners
-from control.registry.strategy import STALE
 from control.store.interface import Check, Committed, Delete, KeyValue, Put
 from steersman.document import Document
-from steersman.errors import ApiError, already_exists, bad_request, conflict, not_found
+from steersman.errors import ApiError, already_exists, not_found
 from steersman.v1 import objects_pb2 as pb
 
 CREATED, CHANGED, UNCHANGED, DELETED = (
@@ -408,236 +403,6 @@ def _preview(resource: Resource, op: Op | None, revision: int) -> pb.Object:
     digits = b"%d" % revision if revision else b""
     value = b"".join((op.value[: op.splice], digits, op.value[op.splice :]))
     return object_of(resource, op.key, value if revision else without_revision(value), revision)
-
-
-class Create(Change):
-    """Creates the object in the request's body."""
-
-    def __init__(
-        self,
-        context: ApiContext,
-        allocator: Allocator,
-        data: bytes,
-        namespace: str,
-        options: pb.WriteOptions,
-        caller: Caller,
-        resource: Resource | None,
-    ) -> None:
-        """`data` is the request's body. If `resource` is None, the body's apiVersion and kind select it."""
-        super().__init__(context, allocator, options, caller)
-        self._data = data
-        self._requested_namespace = namespace
-        self._resource = resource
-        self._decoded: tuple[Resource, Document, list[str]] | None = None
-        self._target_namespace = ""
-        self._authorized_namespace: str | None = None  # the namespace for which the request was already authorized
-        self._generates_name = False
-        self._has_resource_version = False
-
-    def _check_admitted(self) -> None:
-        if self._has_resource_version:
-            raise bad_request("resourceVersion should not be set on objects to be created")
-
-    def _decode(self) -> tuple[Resource, Document, list[str]]:
-        data, resource, namespace = self._data, self._resource, self._requested_namespace
-        if resource is not None:
-            # Authorize before decoding, so that an unauthorized caller learns nothing about the body.
-            if namespace or not resource.namespaced:
-                self._context.require(self._caller, "create", resource, namespace)
-                self._authorized_namespace = namespace if resource.namespaced else ""
-            document, warnings = resource.decode(data, self._mode)
-            resource.set_namespace(document, namespace)
-        else:
-            resource, document, warnings = self._context.registry.decode(data, self._mode)
-            effective_namespace = document["metadata"].get("namespace") or namespace or "default"
-            resource.set_namespace(document, effective_namespace if resource.namespaced else "")
-        metadata = document["metadata"]
-        self._has_resource_version = bool(metadata.get("resourceVersion"))
-        self._target_namespace = metadata.get("namespace", "")
-        self._generates_name = not metadata.get("name")
-        require_stored(resource)
-        return resource, document, warnings
-
-    def keys(self) -> Keys:
-        if self._decoded is None:
-            self._decoded = self._decode()
-        resource, document, _ = self._decoded
-        if self._generates_name:
-            return Keys((), self._read_keys(resource, self._target_namespace))
-        return self._keys(resource, self._target_namespace, document["metadata"]["name"])
-
-    async def plan(self) -> Plan:
-        decoded, self._decoded = self._decoded, None
-        resource, document, warnings = decoded or self._decode()
-        if self._authorized_namespace != self._target_namespace:
-            self._context.require(self._caller, "create", resource, self._target_namespace)
-        if self._generates_name and self._caller.request_id:
-            existing = await self._created_by_earlier_attempt(resource)
-            if existing is not None:
-                return self._plan(resource, (), CREATED, warnings, await self._in_requested_version(resource, existing))
-        try:
-            return await self.created(resource, document, warnings, body=self._data)
-        except ApiError as error:
-            if error.reason != "AlreadyExists":
-                raise
-            if not self._generates_name:
-                return await self._replace_builtin(resource, document["metadata"]["name"], error)
-        # The generated name exists, so try another suffix. Two collisions in a row are about one in 10^14.
-        resource, document, warnings = self._decode()
-        return await self.created(resource, document, warnings, body=self._data)
-
-    async def _replace_builtin(self, resource: Resource, name: str, exists_error: ApiError) -> Plan:
-        """Replace an existing built-in definition that users may replace. For any other object, raise `exists_error`."""
-        current = await self._context.store.get(resource.key(self._target_namespace, name))
-        if current is None:
-            raise exists_error
-        old = registry.decode_stored(current.value)
-        if not await builtin_definitions.is_replaceable(self._context.store, resource, old):
-            raise exists_error
-        _, document, warnings = self._decode()
-        document["metadata"]["resourceVersion"] = old["metadata"]["resourceVersion"]
-        return await self.changed(resource, current, old, document, warnings)
-
-    async def _created_by_earlier_attempt(self, resource: Resource) -> KeyValue | None:
-        """Return the object that an earlier attempt of this request created under a generated name."""
-        index = await self._context.indexed(resource)
-        if index is not None:
-            for key in index.lookup(resource.prefix, "uid", self._caller.request_id):
-                return await self._context.store.get(key)
-        return None
-
-
-class Update(Change):
-    """Replace an object, or its status or scale."""
-
-    def __init__(self, context: ApiContext, allocator: Allocator, request: pb.UpdateRequest, caller: Caller) -> None:
-        super().__init__(context, allocator, request.options, caller)
-        self._request = request
-        self._has_resource_version = False
-        self._resolved_target: tuple[Resource, str, str] | None = None
-
-    def _target(self) -> tuple[Resource, str, str]:
-        """Return the resource, namespace and name of the object to update.
-
-        They come from the request's fields or else from its body. For a Scale, the resource is the scaled object's.
-        """
-        if self._resolved_target is None and self._request.HasField("type"):
-            resource = self._context.resource(self._request.type)
-            if self._request.subresource not in ("", *resource.subresources):
-                raise unknown_subresource(resource, self._request.name, self._request.subresource)
-            self._resolved_target = resource, self._request.namespace, self._request.name
-        if self._resolved_target is None:
-            document = codec.identity(self._request.object.json)
-            metadata = document.get("metadata")
-            metadata = metadata if isinstance(metadata, dict) else {}
-            if self._request.subresource == "scale":
-                scaled_object = self._request.object
-                resource = self._context.registry.find(api_version=scaled_object.api_version, kind=scaled_object.kind)
-            else:
-                kind, api_version = document.get("kind"), document.get("apiVersion")
-                if not isinstance(kind, str) or not isinstance(api_version, str) or not kind or not api_version:
-                    raise bad_request("the manifest must set apiVersion and kind")
-                resource = self._context.registry.find(api_version=api_version, kind=kind)
-            request_namespace = self._request.object.namespace
-            namespace, name = named_in(resource, metadata, request_namespace, "an update requires metadata.name")
-            if self._request.subresource not in ("", *resource.subresources):
-                raise unknown_subresource(resource, name, self._request.subresource)
-            self._resolved_target = resource, namespace, name
-        require_stored(self._resolved_target[0])
-        return self._resolved_target
-
-    def keys(self) -> Keys:
-        resource, namespace, name = self._target()
-        return self._keys(resource, namespace, name)
-
-    async def plan(self) -> Plan:
-        resource, namespace, name = self._target()
-        subresource = self._request.subresource
-        self._context.require(self._caller, "update", resource, namespace, name, subresource)
-        current = await self._context.store.get(resource.key(namespace, name))
-        if current is None and (subresource or not resource.create_on_update):
-            raise not_found(resource.plural, name, group=resource.group)
-        if current is None:
-            self._context.require(self._caller, "create", resource, namespace)
-            document, warnings = resource.decode(self._request.object.json, self._mode)
-            resource.set_namespace(document, namespace)
-            _check_name(document, name)
-            return await self.created(resource, document, warnings)
-        old = await conversion.document_of(resource, current)
-        if subresource == "scale":
-            return await self._scale(resource, current, old)
-        document, warnings = resource.decode(self._request.object.json, self._mode)
-        resource.set_namespace(document, namespace)
-        _check_name(document, name)
-        self._has_resource_version = bool(document["metadata"].get("resourceVersion"))
-        return await self.changed(resource, current, old, document, warnings, subresource)
-
-    async def _scale(self, resource: Resource, current: KeyValue, old: Document) -> Plan:
-        scale, _ = registry.parse(self._request.object.json, self._mode)
-        document = registry.from_scale(resource, old, scale)
-        self._has_resource_version = bool((scale.get("metadata") or {}).get("resourceVersion"))
-        plan = await self.changed(resource, current, old, document, [], "scale")
-        return answering_scale(resource, plan)
-
-    def stale(self) -> ApiError | None:
-        if not self._has_resource_version:
-            return None
-        resource, _, name = self._target()
-        return conflict(resource.plural, name, STALE, group=resource.group)
-
-
-def _check_name(document: Document, name: str) -> None:
-    """Raise a 400 error if the document's name is missing or differs from the name of the object to update."""
-    metadata = document["metadata"]
-    document_name = metadata.get("name")
-    if not document_name:
-        raise bad_request(f"the name of the object ({name} based on URL) was undeterminable: name must be provided")
-    if document_name != name:
-        raise bad_request(f"the name of the object ({document_name}) does not match the name on the URL ({name})")
-
-
-class Apply(Change):
-    """Client-side apply: creates the object, or does a three-way merge with the last applied manifest."""
-
-    def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
-        super().__init__(context, allocator, request.options, caller)
-        self._request = request
-        self._parsed: tuple[Resource, str, str] | None = None
-
-    def _target(self) -> tuple[Resource, str, str]:
-        if self._parsed is None:
-            manifest, _ = registry.parse(self._request.object.json, self._mode)
-            api_version, kind = codec.type_of(manifest)
-            resource = self._context.registry.find(api_version=api_version, kind=kind)
-            metadata = manifest.get("metadata")
-            if not isinstance(metadata, dict):
-                raise bad_request("metadata: Required value: the manifest must set metadata.name")
-            namespace, name = named_in(resource, metadata, self._request.namespace, UNNAMED)
-            require_stored(resource)
-            self._parsed = resource, namespace, name
-        return self._parsed
-
-    def keys(self) -> Keys:
-        resource, namespace, name = self._target()
-        return self._keys(resource, namespace, name)
-
-    async def plan(self) -> Plan:
-        resource, namespace, name = self._target()
-        # Check the right to patch first, so that a caller without it does not learn whether the object exists.
-        self._context.require(self._caller, "patch", resource, namespace, name)
-        current = await self._context.store.get(resource.key(namespace, name))
-        if current is None:
-            self._context.require(self._caller, "create", resource, namespace)
-        manifest, warnings = registry.parse(self._request.object.json, self._mode)
-        if resource.namespaced:
-            manifest["metadata"]["namespace"] = namespace
-        old = None if current is None else await conversion.document_of(resource, current)
-        document, merge_warnings = registry.three_way_apply(resource, old, manifest, self._mode)
-        warnings += merge_warnings
-        if current is None or old is None:
-            resource.set_namespace(document, namespace)
-            return await self.created(resource, document, warnings)
-        return await self.changed(resource, current, old, document, warnings)
 
 
 def answering_scale(resource: Resource, plan: Plan) -> Plan:

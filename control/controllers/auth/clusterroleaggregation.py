@@ -7,6 +7,7 @@ unless there are no rules to aggregate. Nested aggregation (`view` into `edit` i
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -22,17 +23,16 @@ NAME = "clusterrole-aggregation-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """An aggregated role, and all ClusterRoles."""
+    """An aggregated role, and the roles that it selects, in name order."""
 
     role: ClusterRole
-    roles: tuple[ClusterRole, ...]
+    sources: tuple[ClusterRole, ...]
     has_rules_of_client: bool = False
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Replace the role's rules with those of the matching roles."""
-    role = view.role
-    sources = _sources(role, view.roles)
+    role, sources = view.role, view.sources
     rules: list[dict[str, Any]] = []
     for source in sources:
         rules += (rule for rule in source.rules or () if rule not in rules)
@@ -43,15 +43,15 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     return Result((Patch.of(role, {"rules": rules}),), None, (reason,))
 
 
-def _sources(role: ClusterRole, roles: tuple[ClusterRole, ...]) -> list[ClusterRole]:
+def sources_of(role: ClusterRole, roles: Iterable[ClusterRole]) -> tuple[ClusterRole, ...]:
     """Return the roles that an aggregated role selects, in name order."""
     assert role.aggregation_rule is not None
     selectors = [from_label_selector(selector) for selector in role.aggregation_rule.cluster_role_selectors or ()]
-    return [
+    return tuple(
         source
         for source in sorted(roles, key=lambda other: other.name)
         if source.name != role.name and any(selector.matches(source.metadata.labels) for selector in selectors)
-    ]
+    )
 
 
 def has_rules_of_client(document: Document) -> bool:
@@ -84,8 +84,8 @@ class ClusterRoleAggregationController(Controller[str, View]):
         role = self._roles.get("", key)
         if role is None or role.aggregation_rule is None or role.deleting:
             return None
-        roles = tuple(self._roles.list())
-        if not role.rules or any(source.rules for source in _sources(role, roles)):
-            return View(role, roles)
+        sources = sources_of(role, self._roles.list())
+        if not role.rules or any(source.rules for source in sources):
+            return View(role, sources)
         document = await or_none(self._client.get("clusterroles", role.name))  # views lack managedFields
-        return None if document is None else View(role, roles, has_rules_of_client(document))
+        return None if document is None else View(role, sources, has_rules_of_client(document))

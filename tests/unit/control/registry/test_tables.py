@@ -350,18 +350,22 @@ def test_pods_can_be_selected_by_kubernetes_legacy_fields(text: str) -> None:
     assert fields.parse(pods, text).matches(fields.extract(pods, pod))
 
 
+def selector_warnings(kind: str, text: str) -> list[str]:
+    resource = REGISTRY.find(kind=kind)
+    return fields.warnings(resource, fields.parse(resource, text), text)
+
+
 def test_a_field_that_kubernetes_cannot_select_by_gives_a_warning() -> None:
-    replica_sets = REGISTRY.find(kind="ReplicaSet")
-    (warning,) = fields.warnings(replica_sets, "metadata.name=a,status.replicas=0")
+    (warning,) = selector_warnings("ReplicaSet", "metadata.name=a,status.replicas=0")
     assert "Kubernetes cannot select replicasets by status.replicas" in warning
 
 
 @pytest.mark.parametrize("text", [" metadata.name=a", "metadata.name = a", "metadata.name=a=b", "metadata.name=a\\b"])
 def test_a_field_selector_that_only_steersman_accepts_gives_a_warning(text: str) -> None:
-    (warning,) = fields.warnings(REGISTRY.find(kind="Pod"), text)
+    (warning,) = selector_warnings("Pod", text)
     assert "Kubernetes refuses or misreads" in warning
 
 
 @pytest.mark.parametrize("text", ["", "metadata.name==a b,", "spec.nodeName=,metadata.name!=a\\,b\\=c\\\\"])
 def test_a_field_selector_that_kubernetes_accepts_gives_no_warning(text: str) -> None:
-    assert fields.warnings(REGISTRY.find(kind="Pod"), text) == []
+    assert selector_warnings("Pod", text) == []

@@ -134,10 +134,12 @@ def test_an_aggregated_role_has_the_rules_of_those_it_selects():
         _role("a", "one", **{"in": "true"}),
         _role("c", "three"),
     )
-    (patch,) = clusterroleaggregation.reconcile(clusterroleaggregation.View(sum_role, roles), NOW).intents
+    sources = clusterroleaggregation.sources_of(sum_role, roles)
+    (patch,) = clusterroleaggregation.reconcile(clusterroleaggregation.View(sum_role, sources), NOW).intents
     assert patch.patch == {"rules": [{"verbs": ["one"]}, {"verbs": ["two"]}]}
     settled = _role("sum", "one", "two", gathers="in")
-    assert clusterroleaggregation.reconcile(clusterroleaggregation.View(settled, (*roles, settled)), NOW).intents == ()
+    sources = clusterroleaggregation.sources_of(settled, (*roles, settled))
+    assert clusterroleaggregation.reconcile(clusterroleaggregation.View(settled, sources), NOW).intents == ()
 
 
 @pytest.mark.parametrize(("autoupdate", "role"), [("true", "system:discovery"), ("false", "view")])

@@ -21,7 +21,7 @@ def role_written_by(manager):
 
 def intents_for(document, now):
     role = msgspec.convert(document, ClusterRole)
-    return reconcile(View(role, (role,), has_rules_of_client(document)), now).intents
+    return reconcile(View(role, (), has_rules_of_client(document)), now).intents
 
 
 def test_a_clients_rules_stay(now):
