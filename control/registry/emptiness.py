@@ -147,6 +147,8 @@ def emptiness(definition: str, name: str, kind: str, *, required: bool) -> tuple
         return Emptiness.WRITTEN, zero
     if kind in ("array", "map"):
         return (Emptiness.KEPT if required or qualified_names & _KEPT_LISTS else Emptiness.OMITTED), None
+    if kind == "int-or-string" and required:
+        return Emptiness.WRITTEN, 0
     if pointer or kind not in _ZEROS:
         return Emptiness.KEPT, None
     return (Emptiness.WRITTEN if required else Emptiness.OMITTED), zero

@@ -87,9 +87,14 @@ def dedup_owner_references(metadata: dict[str, Any]) -> list[str]:
 
 
 def validate(
-    metadata: Mapping[str, Any], namespaced: bool, name_format: Format, errors: ErrorList, *, custom: bool = False
+    metadata: Mapping[str, Any],
+    namespaced: bool,
+    name_format: Format,
+    errors: ErrorList,
+    *,
+    any_finalizer: bool = False,
 ) -> None:
-    """Validate the metadata fields that clients may set. `custom` is true for a custom resource."""
+    """Validate the metadata fields that clients may set. With `any_finalizer`, a finalizer needs no domain."""
     name, base = metadata.get("name", ""), metadata.get("generateName", "")
     if base and (problem := name_format(base.rstrip("-.") or "-")):
         errors.invalid("metadata.generateName", base, problem)
@@ -110,7 +115,7 @@ def validate(
     if "annotations" in metadata:
         validate_annotations(metadata["annotations"], "metadata.annotations", errors)
     if "finalizers" in metadata:
-        _validate_finalizers(metadata["finalizers"], errors, custom=custom)
+        _validate_finalizers(metadata["finalizers"], errors, any_finalizer=any_finalizer)
     if "ownerReferences" in metadata:
         _validate_owners(metadata["ownerReferences"], errors)
 
@@ -121,6 +126,15 @@ def validate_labels(labels: Mapping[str, str], path: str, errors: ErrorList) -> 
             errors.invalid(path, key, problem)
         if problem := formats.label_value(value):
             errors.invalid(path, value, problem)
+
+
+def validate_template_metadata(metadata: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Check the metadata of a claim template, which may have only labels and annotations."""
+    validate_annotations(metadata.get("annotations", {}), f"{path}.annotations", errors)
+    validate_labels(metadata.get("labels", {}), f"{path}.labels", errors)
+    for name in metadata:
+        if name not in ("annotations", "labels"):
+            errors.forbidden(f"{path}.{name}", "cannot be set: a template may have only labels and annotations")
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str, errors: ErrorList) -> None:
@@ -139,18 +153,18 @@ def unqualified_finalizer(name: str) -> str | None:
     return "name is neither a standard finalizer name nor is it fully qualified"
 
 
-def _validate_finalizers(finalizers: Any, errors: ErrorList, *, custom: bool) -> None:
+def _validate_finalizers(finalizers: Any, errors: ErrorList, *, any_finalizer: bool) -> None:
     path = "metadata.finalizers"
     for index, name in enumerate(finalizers):
         errors.format(path, name, formats.qualified_name(name))
-        if not custom:
+        if not any_finalizer:
             errors.format(at(path, index), name, unqualified_finalizer(name))
     if {"orphan", "foregroundDeletion"} <= set(finalizers):
         errors.invalid(path, finalizers, "finalizer orphan and foregroundDeletion cannot be both set")
 
 
 def finalizer_warnings(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> list[str]:
-    """Warn about a custom resource's new finalizers without a domain, which a built-in kind would refuse."""
+    """Warn about a custom resource's new finalizers without a domain, which most built-in kinds would refuse."""
     warnings = []
     for name in sorted(set(metadata.get("finalizers") or ()) - {*STANDARD_FINALIZERS, *old.get("finalizers", ())}):
         if "/" not in name:

@@ -27,6 +27,14 @@ from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request, conflict
 
 STALE: Final = "the object has been modified; please apply your changes to the latest version and try again"
+# In the other built-in groups, Kubernetes requires a finalizer to have a domain and a path.
+_GROUPS_WITH_ANY_FINALIZER: Final = (
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "apiregistration.k8s.io",
+    "coordination.k8s.io",
+    "node.k8s.io",
+)
 
 
 def prepare_create(resource: Resource, document: Document, context: Context) -> list[str]:
@@ -102,7 +110,8 @@ def prepare_update(
 
 
 def _validate_metadata(resource: Resource, meta: Document, errors: ErrorList) -> None:
-    metadata.validate(meta, resource.namespaced, resource.name_format, errors, custom=resource.is_custom)
+    any_finalizer = resource.is_custom or resource.group in _GROUPS_WITH_ANY_FINALIZER
+    metadata.validate(meta, resource.namespaced, resource.name_format, errors, any_finalizer=any_finalizer)
 
 
 def _update_whole(resource: Resource, document: Document, old: Document, errors: ErrorList) -> None:

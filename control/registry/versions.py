@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Any
 
 from control.registry.codec import copy
-from control.registry.documents import overwrite
+from control.registry.documents import copy_fields, overwrite
 from control.registry.fielderrors import ErrorList
 from control.registry.resources import Resource
 from steersman.document import Document
@@ -70,8 +70,10 @@ def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, 
         return apply_change
 
     def prepare_for_update(new: Document, old: Document) -> None:
-        stored = as_hub(copy(new))
-        hub.prepare_for_update(stored, as_hub(copy(old)))
+        stored, old_stored = as_hub(copy(new)), as_hub(copy(old))
+        if hub.has_status:  # annotations of this version may stand for status fields
+            copy_fields(stored, old_stored, "status")
+        hub.prepare_for_update(stored, old_stored)
         overwrite(new, as_served(stored))
 
     def validate(document: Document, errors: ErrorList) -> None:

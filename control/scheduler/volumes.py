@@ -44,9 +44,9 @@ class VolumeLookup:
     attachments: Callable[[], Iterable[VolumeAttachment]] = tuple
 
     def waits(self, claim: PersistentVolumeClaim) -> bool:
-        """Return whether a claim's binding waits for its first consumer."""
+        """Return whether a claim's binding waits for its first consumer. A claim that names its volume does not."""
         storage_class = self.storage_class(class_of(claim))
-        return storage_class is not None and waits(claim, storage_class)
+        return storage_class is not None and not claim.spec.volume_name and waits(claim, storage_class)
 
     def volume_of(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
         """Return a claim's bound volume, or None if it is unbound or its volume is lost."""

@@ -32,6 +32,7 @@ MEMBER = "control-1"
 FEATURE_GATES = (
     # Off in 1.34, but part of the API that Steersman serves.
     "ContainerRestartRules=true",
+    "DRAConsumableCapacity=true",
     "DeploymentReplicaSetTerminatingReplicas=true",
     "EnvFiles=true",
     "HPAConfigurableTolerance=true",

@@ -126,3 +126,20 @@ def test_signed_tokens_are_not_compared() -> None:
         return Observer().observe(Step("get", "/secrets/a"), Response(200, {"data": {"token": token}}))
 
     assert observed("a") == observed("b")
+
+
+def test_a_consequence_is_accepted_only_together_with_its_cause() -> None:
+    def snapshot(*, blocks: bool, **others: object) -> dict:
+        return {"configmaps": {"b": [{"metadata": {"ownerReferences": [{"blockOwnerDeletion": blocks}]}}], **others}}
+
+    steps = [Step("delete", "/api/v1/configmaps/a", {"propagationPolicy": "Foreground"}), Step("settle")]
+    steersman = snapshot(blocks=True, a=[{}])
+    assert not unlisted(compare(steps, snapshot(blocks=False), steersman))
+    assert unlisted(compare(steps, snapshot(blocks=True), steersman))
+
+
+@pytest.mark.parametrize(("fields", "is_accepted"), [("spec.replicas", True), ("spec.paused", False)])
+def test_two_refusals_must_name_a_common_field(fields: str, is_accepted: bool) -> None:
+    refusal = {"code": 422, "causes": "spec.replicas spec.selector", "message": "a is invalid: b"}
+    differences = compare([Step("merge", DEPLOYMENT)], refusal, refusal | {"causes": fields})
+    assert [bool(difference.accepted_as) for difference in differences] == [is_accepted]

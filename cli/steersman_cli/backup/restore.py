@@ -34,7 +34,7 @@ from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
 from steersman_cli.backup.sources import CLAIM_KIND, Sources, UnsavedError, claim_label
-from steersman_cli.backup.writer import ObjectWriter
+from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import recovery, replacement, verification
 from steersman_cli.volumes.listing import MISSING, Volume, compare, list_trash
@@ -98,7 +98,10 @@ class Restorer:
         self._sources = Sources(volumes)
         self._objects = self._backup.objects
         self._outcome = Outcome(self._backup.manifest.id)
-        self._writer = ObjectWriter(self._client, self._progress.warn)
+        self._writer = ObjectWriter(with_warnings(self._client, self._warn_about), self._progress.warn)
+
+    def _warn_about(self, document: Document, warning: str) -> None:
+        self._progress.warn(f"{objects.display_name(document)}: {warning}")
 
     @contextmanager
     def _attempt(self, what: str) -> Iterator[None]:

@@ -7,13 +7,15 @@ references can therefore only be added in a second pass. Between the passes, an 
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman.transport import Transport
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import recovery
@@ -22,6 +24,25 @@ from steersman_common.notfound import ignoring, or_none
 from steersman_common.savedobjects import RESTORE_MANAGER
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
+
+
+class _ReportingTransport:
+    """A transport for unary calls, which reports the API's warnings about each object that it creates."""
+
+    def __init__(self, transport: Transport, report: Callable[[Document, str], None]) -> None:
+        self._transport, self._report = transport, report
+
+    async def unary(self, service: str, method: str, request: Any, **options: Any) -> Any:
+        response = await self._transport.unary(service, method, request, **options)
+        if method == "Create":
+            for warning in response.warnings:
+                self._report(json.loads(response.object.json), warning)
+        return response
+
+
+def with_warnings(client: AsyncClient, report: Callable[[Document, str], None]) -> AsyncClient:
+    """Return a client for an `ObjectWriter`, which calls `report` with a created object and each warning about it."""
+    return client.over(cast("Transport", _ReportingTransport(client.transport, report)))
 
 
 class ObjectWriter:

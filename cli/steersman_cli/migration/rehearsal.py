@@ -8,16 +8,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, cast
 
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.simulation import simulate
-from steersman.transport import Transport
 from steersman.types import Node
-from steersman_cli.backup.writer import ObjectWriter
+from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from steersman_cli.migration.inventory import CLAIM, claims_of, key, name, namespace, pod_template, uid
 from steersman_cli.migration.plan import Level, Plan
 from steersman_cli.volumes import placement
@@ -27,17 +25,11 @@ REFUSALS = ("Invalid", "BadRequest", "Forbidden", "NotFound", "MethodNotAllowed"
 
 
 class _Recorder:
-    """A transport for unary calls, which turns the warnings and refusals of the API into findings."""
+    """Turns the warnings and refusals of the API into findings."""
 
-    def __init__(self, transport: Transport, plan: Plan) -> None:
-        self._transport, self._plan = transport, plan
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
         self.warnings: list[str] = []
-
-    async def unary(self, service: str, method: str, request: Any, **options: Any) -> Any:
-        response = await self._transport.unary(service, method, request, **options)
-        if method == "Create":
-            self.warnings += response.warnings
-        return response
 
     @contextmanager
     def attempt(self, document: Document) -> Iterator[None]:
@@ -58,8 +50,9 @@ class _Recorder:
 async def rehearse(client: AsyncClient, plan: Plan) -> None:
     """Add the simulation's findings to a plan, and choose the nodes of its copies. Raises ApiError, VolumeError."""
     async with simulate(client) as simulation:
-        recorder = _Recorder(simulation.client.transport, plan)
-        writer = ObjectWriter(client.over(cast("Transport", recorder)), recorder.warnings.append)
+        recorder = _Recorder(plan)
+        reporting = with_warnings(simulation.client, lambda _document, warning: recorder.warnings.append(warning))
+        writer = ObjectWriter(reporting, recorder.warnings.append)
         foundations, others = plan.stages()
         await writer.write_all(foundations, {}, recorder.attempt)
         await simulation.pause(1)  # wait for the default ServiceAccounts

@@ -158,6 +158,8 @@ class WebhooksAndPolicies:
         for mutator, output in called:
             if mutator.again and _canonical(request.document) != output:
                 await mutator.change(request, view)
+        if _canonical(request.document) != submitted:
+            versions.prune(request)
         document = request.document
         answers[cache_key] = (registry.copy(document) if document is not None else None, request.warnings[before:])
 

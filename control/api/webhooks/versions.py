@@ -11,7 +11,9 @@ from control import registry
 from control.admission import Request
 from control.api import conversion
 from control.registry import Registry, Resource
+from control.registry.custom.kinds import CustomKind
 from steersman.document import Document
+from steersman.errors import ApiError
 
 
 def equivalents(kinds: Registry, resource: Resource) -> tuple[Resource, ...]:
@@ -34,6 +36,21 @@ async def seen_as(request: Request, target: Resource) -> Request:
 async def change(request: Request, versioned: Request, document: Document) -> None:
     """Convert `document` back from the version of `versioned`, and make it the request's object. Raises ApiError."""
     if request.kind.kind == request.resource.kind:
-        document = await conversion.convert_version(document, versioned.resource, request.resource)
-        request.resource.normalize_and_default(document, registry.IGNORE)
+        resource = request.resource
+        document = await conversion.convert_version(document, versioned.resource, resource)
+        if isinstance(resource, CustomKind):
+            request.warnings += resource.default_patched(document)
+        else:
+            resource.normalize_and_default(document, registry.IGNORE)
     request.document = document
+
+
+def prune(request: Request) -> None:
+    """Drop the unknown fields that `change` has kept in a custom resource for later webhooks. Raises ApiError 500."""
+    if request.document is None or not request.resource.is_custom or request.kind.kind != request.resource.kind:
+        return
+    try:
+        request.resource.normalize_and_default(request.document, registry.IGNORE)
+    except ApiError as error:
+        message = f"Internal error occurred: an admission webhook returned an invalid patch: {error}"
+        raise ApiError("InternalError", message) from None

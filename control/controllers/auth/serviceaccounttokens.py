@@ -56,7 +56,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     missing = {key: value for key, value in view.desired_data.items() if secret.data.get(key) != value}
     if missing:
         patch["data"] = missing
-    if uid != view.account_uid:
+    if missing and uid != view.account_uid:
         patch["metadata"] = {"annotations": {ACCOUNT_UID: view.account_uid}}
     if patch:
         plan.add(

@@ -7,6 +7,7 @@ parse. Such a definition is accepted with a warning. As in Kubernetes, the table
 from __future__ import annotations
 
 import datetime as dt
+import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
@@ -16,6 +17,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.resources import Column
 from control.registry.tables import age, created
 from steersman.document import Document
+from steersman_common.gojson import go_json
 from steersman_common.jsonpath import Budget
 
 Columns = Sequence[Mapping[str, Any]]
@@ -30,6 +32,7 @@ AGE_COLUMN: Final = {
 COLUMN_TYPES: Final = ("boolean", "date", "integer", "number", "string")
 COLUMN_FORMATS: Final = ("int32", "int64", "float", "double", "byte", "date", "date-time", "password")
 COLUMN_LIMIT: Final = 100  # columns that a table shows; public CRDs have up to 15
+EXPONENT_FROM: Final = 1e21  # Go writes larger numbers with an exponent
 CELL_LIMIT: Final = 32 << 10  # characters in one cell of a table
 
 
@@ -125,5 +128,11 @@ def _cell(column_type: str, values: list[Any], now: dt.datetime) -> Any:
                 return "<invalid>"
     if value is None:
         return "<no value>"
-    text = value if isinstance(value, str) else codec.text(value)
+    text = value if isinstance(value, str) else go_json(json.loads(codec.text(value), parse_float=_shortest_number))
     return text if len(text) <= CELL_LIMIT else text[:CELL_LIMIT] + "…"
+
+
+def _shortest_number(text: str) -> float:
+    """Parse a number so that it is written as Go writes it: 2.0 as 2."""
+    number = float(text)
+    return int(number) if number.is_integer() and abs(number) < EXPONENT_FROM else number

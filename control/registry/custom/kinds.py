@@ -16,6 +16,7 @@ from control.registry import formats, structure
 from control.registry.context import IGNORE, STRICT
 from control.registry.custom.columns import table_of
 from control.registry.custom.conversion import Converter, CustomConversion, SchemaOf, fill_stored
+from control.registry.custom.embedded import metadata_problem
 from control.registry.custom.objects import ObjectValidator
 from control.registry.custom.schema import StructuralSchema
 from control.registry.documents import value_at
@@ -73,6 +74,10 @@ class CustomKind(Resource):
     def normalize_and_default(self, document: Document, mode: str = STRICT) -> list[str]:
         """As `normalize`, with defaults. Raises ApiError 400."""
         warnings = self.normalize(document, mode)
+        self._default(document)
+        return warnings
+
+    def _default(self, document: Document) -> None:
         metadata = document.get("metadata")
         metadata = document["metadata"] = metadata if isinstance(metadata, dict) else {}
         for name in ("labels", "annotations"):
@@ -83,6 +88,19 @@ class CustomKind(Resource):
             fill_stored(self.tree, document)
         else:
             self.tree.fill(document)
+
+    def default_patched(self, document: Document) -> list[str]:
+        """Set the defaults in an object that a webhook has patched, without pruning it. Raises ApiError 413.
+
+        As in Kubernetes, a malformed field of the metadata is dropped. Returns a warning for each such field.
+        """
+        metadata, warnings = document["metadata"], []
+        for name in list(metadata):
+            if problem := metadata_problem({name: metadata[name]}):
+                del metadata[name]
+                warnings.append(f"metadata.{name} was dropped, because a webhook set a malformed value: {problem}")
+        structure.normalize(_ENVELOPE, _ENVELOPE_CHECK, {"metadata": metadata}, IGNORE)
+        self._default(document)
         return warnings
 
     def normalize_parsed(self, document: Document, mode: str, messages: list[str]) -> list[str]:

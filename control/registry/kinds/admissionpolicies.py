@@ -8,9 +8,11 @@ from functools import partial
 from typing import Any, Final
 
 from control.registry import expressions, formats
+from control.registry.custom import jsonpath
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.admissionregistration import GROUP, validate_match_conditions, validate_rule
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.statuses import validate_conditions
 from control.registry.policies.compiled import PATCHES, compile_policy
 from control.registry.resources import Column, Resource
 from control.registry.selectors import validate_selector
@@ -116,6 +118,24 @@ def _validate_policy(document: Document, errors: ErrorList) -> None:
                 errors.invalid(f"{path}.message", message, "must not contain line breaks")
     _validate_annotations(document["metadata"].get("name", ""), spec.get("auditAnnotations") or [], errors)
     _validate_common(spec, errors)
+
+
+def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    status = new["status"]
+    with errors.stricter():
+        for index, warning in enumerate(status.get("typeChecking", {}).get("expressionWarnings", ())):
+            path = at("status.typeChecking.expressionWarnings", index)
+            errors.required_fields(path, warning, ("warning",))
+            errors.required_format(f"{path}.fieldRef", warning.get("fieldRef", "").strip(), _field_reference_problem)
+        validate_conditions(status.get("conditions", ()), "status.conditions", errors)
+
+
+def _field_reference_problem(reference: str) -> str | None:
+    try:
+        jsonpath.parse(f".{reference.removeprefix('.')}")
+    except ValueError as error:
+        return f"invalid JSONPath: {error}"
+    return None
 
 
 def _validate_annotations(policy_name: str, annotations: list[Document], errors: ErrorList) -> None:
@@ -255,6 +275,7 @@ POLICIES: Final = Resource(
     subresources=("status",),
     default=_default_policy,
     validate=_validate_policy,
+    validate_status=_validate_status,
     warn=_policy_warnings,
     columns=(
         NAME,

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control.registry import documents, formats
-from control.registry.fielderrors import ErrorList
+from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource
 from control.registry.tables import created
@@ -58,6 +58,13 @@ def _validate(document: Document, errors: ErrorList) -> None:
         errors.invalid("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present")
 
 
+def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    with errors.stricter():
+        for index, condition in enumerate(new["status"].get("conditions", ())):
+            path = f"{at('status.conditions', index)}.status"
+            errors.one_of(path, condition.get("status", ""), ("True", "False", "Unknown"))
+
+
 def availability(document: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the Available condition, or an empty mapping if there is none yet."""
     return documents.condition(document, "Available")
@@ -83,6 +90,7 @@ API_SERVICES: Final = Resource(
     name_format=_name_problem,
     default=_default,
     validate=_validate,
+    validate_status=_validate_status,
     columns=(
         NAME,
         Column("Service", description="The Service that serves the API, or Local"),

@@ -438,6 +438,8 @@ def from_v1(document: Document) -> Document:
         status["currentMetrics"] = current
     if isinstance(decoded["conditions"], list):
         status["conditions"] = decoded["conditions"]
+    if status:
+        document["status"] = status
     _annotate(document, annotations)
     return document
 

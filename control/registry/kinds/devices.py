@@ -7,78 +7,35 @@ these objects, but does not allocate devices. Source: Kubernetes' validation of 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Iterable, Mapping
-from functools import lru_cache
+from collections.abc import Mapping
 from typing import Any, Final
 
-from control import cel
-from control.cel import types
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
+from control.registry.kinds.deviceclaims import (
+    EFFECTS,
+    validate_claim_status,
+    validate_config,
+    validate_devices,
+    validate_name,
+    validate_selectors,
+)
+from control.registry.metadata import validate_template_metadata
 from control.registry.resources import Column, Resource, immutable
 from control.registry.tables import age, created
 from steersman.document import Document
 
 GROUP: Final = "resource.k8s.io"
-REQUESTS_MAX: Final = 32  # per claim
-ALTERNATIVES_MAX: Final = 8  # per request
-SELECTORS_MAX: Final = 32
 DEVICES_MAX: Final = 128  # per slice
-EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
-
-_BY_DOMAIN: Final = types.map_of(types.STRING, types.map_of(types.STRING, types.DYN))
-_DEVICE: Final = types.Type(
-    "object",
-    name="kubernetes.DRADevice",
-    fields={
-        "driver": types.STRING,
-        "attributes": _BY_DOMAIN,
-        "capacity": _BY_DOMAIN,
-        "allowMultipleAllocations": types.BOOL,
-    },
-)
-
-
-@lru_cache(256)
-def _selector_problem(expression: str) -> str | None:
-    try:
-        cel.compile_expression(expression, {"device": _DEVICE}, types.BOOL)
-    except cel.ResultTypeError as error:
-        return str(error)
-    except cel.CompileError as error:
-        return f"compilation failed: {error}"
-    return None
-
-
-def _validate_selectors(selectors: Iterable[Mapping[str, Any]], path: str, errors: ErrorList) -> None:
-    for index, selector in enumerate(selectors):
-        item_path = at(path, index)
-        if index == SELECTORS_MAX:
-            errors.too_many(path, index + 1, SELECTORS_MAX)
-            return  # compiling each selector takes milliseconds
-        if selector.get("cel") is None:
-            errors.required(f"{item_path}.cel")
-        elif problem := _selector_problem(selector["cel"].get("expression", "")):
-            errors.invalid(f"{item_path}.cel.expression", selector["cel"].get("expression", ""), problem)
-
-
-def _validate_config(config: Iterable[Mapping[str, Any]], path: str, errors: ErrorList) -> None:
-    for index, entry in enumerate(config):
-        item_path, opaque = at(path, index), entry.get("opaque")
-        if opaque is None:
-            errors.required(f"{item_path}.opaque")
-        else:
-            errors.required_format(f"{item_path}.opaque.driver", opaque.get("driver", ""), formats.driver_name)
-
 
 # --- DeviceClass --------------------------------------------------------------------------------------------------------
 
 
 def _validate_class(document: Document, errors: ErrorList) -> None:
     spec = document.get("spec", {})
-    _validate_selectors(spec.get("selectors") or (), "spec.selectors", errors)
-    _validate_config(spec.get("config") or (), "spec.config", errors)
+    validate_selectors(spec.get("selectors") or (), "spec.selectors", errors)
+    validate_config(spec.get("config") or (), "spec.config", errors)
     if name := spec.get("extendedResourceName"):
         errors.format("spec.extendedResourceName", name, formats.qualified_name(name))
 
@@ -105,59 +62,12 @@ def _default_devices(spec: Mapping[str, Any]) -> None:
                 subrequest.setdefault("count", 1)
 
 
-def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    devices = spec.get("devices") or {}
-    requests = devices.get("requests") or ()
-    errors.max_items(f"{path}.devices.requests", requests, REQUESTS_MAX)
-    names: set[str] = set()
-    for index, request in enumerate(requests):
-        item_path = at(f"{path}.devices.requests", index)
-        _validate_name(request.get("name", ""), names, f"{item_path}.name", errors)
-        exactly, alternatives = request.get("exactly"), request.get("firstAvailable") or ()
-        if (exactly is None) == (not alternatives):
-            errors.invalid(item_path, request, "exactly one of `exactly` or `firstAvailable` is required")
-        errors.max_items(f"{item_path}.firstAvailable", alternatives, ALTERNATIVES_MAX)
-        if exactly is not None:
-            _validate_request(exactly, f"{item_path}.exactly", errors)
-        subrequest_names: set[str] = set()
-        for position, subrequest in enumerate(alternatives):
-            subrequest_path = at(f"{item_path}.firstAvailable", position)
-            _validate_name(subrequest.get("name", ""), subrequest_names, f"{subrequest_path}.name", errors)
-            _validate_request(subrequest, subrequest_path, errors)
-        names |= {f"{request.get('name', '')}/{name}" for name in subrequest_names}
-    for field in ("constraints", "config"):
-        for index, entry in enumerate(devices.get(field) or ()):
-            for position, name in enumerate(entry.get("requests") or ()):
-                if name not in names:
-                    item_path = at(f"{path}.devices.{field}", index)
-                    errors.invalid(
-                        at(f"{item_path}.requests", position), name, "must be the name of a request in the claim"
-                    )
-    _validate_config(devices.get("config") or (), f"{path}.devices.config", errors)
-
-
-def _validate_name(name: str, seen: set[str], path: str, errors: ErrorList) -> None:
-    errors.format(path, name, formats.dns_label(name))
-    errors.unique(path, name, seen)
-
-
-def _validate_request(request: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    name, mode = request.get("deviceClassName", ""), request["allocationMode"]
-    errors.required_format(f"{path}.deviceClassName", name, formats.dns_subdomain)
-    errors.one_of(f"{path}.allocationMode", mode, ("All", "ExactCount"))
-    if mode == "ExactCount":
-        errors.at_least(f"{path}.count", request["count"], 1)
-    elif request.get("count"):
-        errors.invalid(f"{path}.count", request["count"], f"must not be specified when allocationMode is '{mode}'")
-    _validate_selectors(request.get("selectors") or (), f"{path}.selectors", errors)
-
-
 def _default_claim(document: Document) -> None:
     _default_devices(document.setdefault("spec", {}))
 
 
 def _validate_claim(document: Document, errors: ErrorList) -> None:
-    _validate_devices(document["spec"], "spec", errors)
+    validate_devices(document["spec"], "spec", errors)
 
 
 def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -179,6 +89,7 @@ RESOURCE_CLAIMS = Resource(
     default=_default_claim,
     validate=_validate_claim,
     validate_update=immutable("spec"),
+    validate_status=validate_claim_status,
     columns=(NAME, Column("State", description="State of the claim: pending, allocated or reserved"), AGE),
     row=_claim_row,
     status_metadata=(),
@@ -190,7 +101,9 @@ def _default_template(document: Document) -> None:
 
 
 def _validate_template(document: Document, errors: ErrorList) -> None:
-    _validate_devices(document["spec"]["spec"], "spec.spec", errors)
+    validate_devices(document["spec"]["spec"], "spec.spec", errors)
+    with errors.stricter():
+        validate_template_metadata(document["spec"].get("metadata", {}), "spec.metadata", errors)
 
 
 RESOURCE_CLAIM_TEMPLATES = Resource(
@@ -238,7 +151,7 @@ def _validate_slice(document: Document, errors: ErrorList) -> None:
     names: set[str] = set()
     for index, device in enumerate(devices):
         item_path = at("spec.devices", index)
-        _validate_name(device.get("name", ""), names, f"{item_path}.name", errors)
+        validate_name(device.get("name", ""), names, f"{item_path}.name", errors)
         for position, taint in enumerate(device.get("taints") or ()):
             _validate_taint(taint, at(f"{item_path}.taints", position), errors)
 

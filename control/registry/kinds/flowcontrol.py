@@ -97,6 +97,15 @@ def _flow_row(document: Document, now: dt.datetime) -> list[Any]:
     ]
 
 
+def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
+    types: set[str] = set()
+    with errors.stricter():
+        for index, entry in enumerate(new["status"].get("conditions", ())):
+            path = at("status.conditions", index)
+            errors.required_fields(path, entry, ("type",))
+            errors.unique(f"{path}.type", entry.get("type", ""), types)
+
+
 FLOW_SCHEMAS = Resource(
     group=GROUP,
     version="v1",
@@ -106,6 +115,7 @@ FLOW_SCHEMAS = Resource(
     subresources=("status",),
     default=_default_flow,
     validate=_validate_flow,
+    validate_status=_validate_status,
     columns=(
         NAME,
         Column("PriorityLevel", description="The priority level for matching requests"),
@@ -198,6 +208,7 @@ PRIORITY_LEVELS = Resource(
     subresources=("status",),
     default=_default_level,
     validate=_validate_level,
+    validate_status=_validate_status,
     columns=(
         NAME,
         Column("Type", description="Limited or Exempt"),

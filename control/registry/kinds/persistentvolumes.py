@@ -17,6 +17,7 @@ from control.registry.fielderrors import ErrorList, keyed
 from control.registry.kinds.claims import default_claim_spec, modes_text, validate_claim_spec, validate_modes
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_node_selector
+from control.registry.kinds.pods.volumes import validate_source
 from control.registry.kinds.pods.warnings import CLASS_ANNOTATION, of_claim, of_volume
 from control.registry.kinds.storage import protect
 from control.registry.resources import Column, Resource
@@ -50,6 +51,12 @@ _NOT_SOURCES: Final = frozenset(
         "volumeAttributesClassName",
         "volumeMode",
     )
+)
+_CSI_SECRETS: Final = (
+    "controllerExpandSecretRef",
+    "controllerPublishSecretRef",
+    "nodeExpandSecretRef",
+    "nodePublishSecretRef",
 )
 _REQUIRED_SOURCE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "awsElasticBlockStore": ("volumeID",),
@@ -109,7 +116,11 @@ def _validate_volume(document: Document, errors: ErrorList) -> None:
     for kind in sources[1:]:
         errors.forbidden(f"spec.{kind}", "may not specify more than 1 volume type")
     for kind in sources[:1]:
+        error_count = len(errors.causes)
         _validate_source(kind, spec, errors)
+        if len(errors.causes) == error_count:
+            with errors.stricter():
+                _validate_source_details(kind, spec[kind], errors)
     if spec.get("storageClassName"):
         name = spec["storageClassName"]
         errors.format("spec.storageClassName", name, formats.dns_subdomain(name))
@@ -140,6 +151,17 @@ def _validate_source(kind: str, spec: Mapping[str, Any], errors: ErrorList) -> N
         errors.forbidden("spec.persistentVolumeReclaimPolicy", "may not be 'recycle' for a hostPath mount of '/'")
     if kind == "csi" and source.get("driver"):
         errors.format(f"{path}.driver", source["driver"], formats.dns_subdomain(source["driver"].lower()))
+
+
+def _validate_source_details(kind: str, source: Mapping[str, Any], errors: ErrorList) -> None:
+    """Check a CSI source's references to Secrets. Any other source follows the rules for a pod's volume."""
+    if kind != "csi":
+        validate_source(kind, source, f"spec.{kind}", errors)
+        return
+    for name in _CSI_SECRETS:
+        if (secret := source.get(name)) is not None:
+            errors.required_format(f"spec.csi.{name}.name", secret.get("name"), formats.dns_subdomain)
+            errors.required_format(f"spec.csi.{name}.namespace", secret.get("namespace"), formats.dns_label)
 
 
 def _validate_affinity(affinity: Mapping[str, Any] | None, errors: ErrorList) -> None:

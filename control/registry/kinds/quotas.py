@@ -301,7 +301,7 @@ LIMIT_RANGES = Resource(
     short_names=("limits",),
     default=_default_limits,
     validate=_validate_limits,
-    columns=(NAME, Column("Created At", description="Creation time of the object")),
+    columns=(NAME, Column("Created At", "date", "Creation time of the object")),
     row=lambda document, _now: [document["metadata"]["name"], document["metadata"].get("creationTimestamp", "")],
     create_on_update=True,
 )

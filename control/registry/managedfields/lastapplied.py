@@ -24,7 +24,7 @@ def without_own_conflicts(kind: Kind, live: Document, conflicts: list[Conflict])
         manifest = json.loads(live["metadata"].get("annotations", {}).get(LAST_APPLIED, ""))
         if not isinstance(manifest, dict) or manifest.get("apiVersion") != kind.api_version:
             return conflicts
-        unchanged = compare(kind.shape, manifest, live).subtract_from(fields_of(kind.shape, manifest))
+        unchanged = compare(kind.shape, live, manifest).subtract_from(fields_of(kind.shape, manifest))
     except (ValueError, RecursionError):
         return conflicts  # the annotation holds arbitrary text, not a manifest of this kind
     own_paths = set(fieldset.paths(unchanged))

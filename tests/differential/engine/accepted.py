@@ -32,6 +32,8 @@ class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     message: str = ""
     request: str = ""
     history: str = ""
+    overlap: bool = False
+    consequences: str = ""
     ends_sequence: bool = False
 
     def matches(self, difference: Difference, steps: list[Step]) -> bool:
@@ -42,6 +44,7 @@ class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
             and re.fullmatch(self.resource, difference.resource)
             and re.fullmatch(self.kubernetes, json.dumps(difference.kubernetes))
             and re.fullmatch(self.steersman, json.dumps(difference.steersman))
+            and (not self.overlap or set(difference.kubernetes.split()) & set(difference.steersman.split()))
             and re.search(self.message, difference.message, re.DOTALL)
             and re.search(self.request, _describe(_last_request(steps)))
             and (not self.history or re.search(self.history, " ".join(map(_describe, steps))))
@@ -58,6 +61,14 @@ def find(difference: Difference, steps: list[Step]) -> str:
     if difference.is_server_error:
         return ""
     return next((name for name, entry in entries().items() if entry.matches(difference, steps)), "")
+
+
+def find_cause(difference: Difference, others: list[Difference]) -> str:
+    """Return the entry that has accepted another difference of the same step, and names this one as its consequence."""
+    for name in filter(None, (other.accepted_as for other in others)):
+        if re.fullmatch(entries()[name].consequences, difference.field):
+            return name
+    return ""
 
 
 def _last_request(steps: list[Step]) -> Step:

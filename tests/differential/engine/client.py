@@ -68,7 +68,7 @@ class Cluster:
         """Send a request. The body of a watch's response is the list of its events."""
         query = query or {}
         headers = self._headers | {"Content-Type": content_type, "Accept": accept}
-        data = None if body is None else json.dumps(body).encode()
+        data = None if body is None else json.dumps(body, separators=(",", ":")).encode()
         response = self._send(method, f"{path}?{urlencode(query)}", data, headers)
         text = response.read().decode()
         try:

@@ -76,6 +76,10 @@ def compare(steps: list[Step], kubernetes: Json, steersman: Json) -> list[Differ
     for field, theirs, ours in values:
         difference = Difference(len(steps) - 1, steps[-1].verb, _resource(steps), field, theirs, ours, message)
         differences.append(replace(difference, accepted_as=accepted.find(difference, steps)))
+    differences = [
+        replace(difference, accepted_as=difference.accepted_as or accepted.find_cause(difference, differences))
+        for difference in differences
+    ]
     in_content = [
         difference
         for difference in unlisted(differences)

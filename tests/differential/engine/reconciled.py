@@ -7,6 +7,7 @@ from tests.differential.engine.documents import Json
 PROTECTION_FINALIZERS = {
     "PersistentVolume": "kubernetes.io/pv-protection",
     "PersistentVolumeClaim": "kubernetes.io/pvc-protection",
+    "VolumeAttributesClass": "kubernetes.io/vac-protection",
 }
 GARBAGE_COLLECTOR_FINALIZERS = ("orphan", "foregroundDeletion")
 

@@ -16,6 +16,8 @@ from tests.differential.inputs.editor import Editor
 
 CUSTOM_SHARE = 0.25
 _WITH_UNCONTESTED_STATUS = ("Pod", "Job", "PersistentVolumeClaim", "Service")
+# Kubernetes compares parts of these kinds as bytes, and sorts their keys in every patch.
+_WITH_RAW_JSON = ("ControllerRevision", "DeviceClass", "ResourceClaim", "ResourceClaimTemplate")
 _IGNORED_BY_CONTROLLERS = {
     "Pod": {"schedulerName": "nobody"},
     "Job": {"managedBy": "example.test/nobody"},
@@ -69,6 +71,8 @@ def choose_subject(rng: Random, corpus: Corpus, odd: bool, *, namespaced: bool =
         kinds = [kind for kind in kinds if "$NS" in kind.collection]
     (kind,) = rng.choices(kinds, [len(kind.examples) ** 0.5 for kind in kinds])
     manifest = _portable(rng.choice(kind.examples))
+    if manifest["kind"] in _WITH_RAW_JSON:
+        manifest = json.loads(json.dumps(manifest, sort_keys=True))
     spec = manifest.get("spec")
     if not is_custom and isinstance(spec, dict):
         spec |= _IGNORED_BY_CONTROLLERS.get(manifest["kind"], {})

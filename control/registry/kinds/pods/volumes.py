@@ -13,7 +13,7 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.claims import validate_claim_spec
 from control.registry.kinds.pods.environment import VOLUME_FIELDS, validate_field_ref, validate_resource_ref
-from control.registry.metadata import validate_annotations, validate_labels
+from control.registry.metadata import validate_template_metadata
 from control.registry.selectors import validate_selector
 
 Source = Mapping[str, Any]
@@ -188,12 +188,8 @@ def _ephemeral(source: Source, path: str, errors: ErrorList) -> None:
     template = source.get("volumeClaimTemplate")
     if template is None:
         return
-    item_path, metadata = f"{path}.volumeClaimTemplate", template.get("metadata", {})
-    validate_annotations(metadata.get("annotations", {}), f"{item_path}.metadata.annotations", errors)
-    validate_labels(metadata.get("labels", {}), f"{item_path}.metadata.labels", errors)
-    for name in metadata:
-        if name not in ("annotations", "labels"):
-            errors.forbidden(f"{item_path}.metadata.{name}", "cannot be set for an ephemeral volume")
+    item_path = f"{path}.volumeClaimTemplate"
+    validate_template_metadata(template.get("metadata", {}), f"{item_path}.metadata", errors)
     validate_claim_spec(template.get("spec", {}), f"{item_path}.spec", errors)
 
 

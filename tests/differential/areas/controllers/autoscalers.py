@@ -24,8 +24,10 @@ def autoscaler(rng: Random) -> Scenario:
             change_spec(TARGET, replicas=rng.choice((0, 1, 7))),
         ]
 
+    compared = [AUTOSCALERS, f"{APPS}/statefulsets", f"{APPS}/controllerrevisions", PODS]
     setup = [
         create_workload("statefulsets", replicas=rng.randint(1, 3), podManagementPolicy="Parallel"),
+        Step("settle", body={"paths": compared, "patience_s": Scenario.patience_s}),  # the first result counts its pods
         create(
             AUTOSCALERS,
             "a",
@@ -35,7 +37,7 @@ def autoscaler(rng: Random) -> Scenario:
             behavior=_behavior(rng),
         ),
     ]
-    return Scenario(setup, changes, [AUTOSCALERS, f"{APPS}/statefulsets", f"{APPS}/controllerrevisions", PODS])
+    return Scenario(setup, changes, compared)
 
 
 def _metrics(rng: Random) -> list[Json]:

@@ -1,10 +1,10 @@
-"""A restored Service gives up only the address that is taken."""
+"""A restored Service gives up only the address that is taken, and the server's warnings are reported."""
 
 from contextlib import nullcontext
 
 import pytest
 
-from steersman_cli.backup.writer import ObjectWriter
+from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from tests.unit.control.sessions.plane import running_plane
 
 
@@ -30,3 +30,12 @@ async def test_the_name_of_a_service_does_not_decide_which_address_it_loses(addr
         spec = (await writer.current(saved))["spec"]
     assert (spec["clusterIP"] == address, spec["ports"][0]["nodePort"] == node_port) == kept
     assert len(warnings) == 1
+
+
+async def test_the_servers_warnings_about_a_restored_object_are_reported():
+    saved, warnings = service("web", "10.96.0.50", 30001), []
+    saved["spec"] = {"clusterIP": "None", "sessionAffinity": "ClientIP"}
+    async with running_plane() as plane:
+        client = with_warnings(plane.client, lambda document, text: warnings.append((document["kind"], text)))
+        await ObjectWriter(client, pytest.fail).write_all([saved], {}, lambda _document: nullcontext())
+    assert warnings == [("Service", "spec.SessionAffinity is ignored for headless services")]

@@ -122,7 +122,7 @@ BODIES: dict[str, dict[str, Any]] = {
         "spec": {
             "devices": {
                 "requests": [{"name": "r", "exactly": {"deviceClassName": "c"}}],
-                "constraints": [{"requests": ["r"]}],
+                "constraints": [{"matchAttribute": "example.com/numa", "requests": ["r"]}],
             }
         }
     },

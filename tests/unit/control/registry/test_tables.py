@@ -369,3 +369,8 @@ def test_a_field_selector_that_only_steersman_accepts_gives_a_warning(text: str)
 @pytest.mark.parametrize("text", ["", "metadata.name==a b,", "spec.nodeName=,metadata.name!=a\\,b\\=c\\\\"])
 def test_a_field_selector_that_kubernetes_accepts_gives_no_warning(text: str) -> None:
     assert selector_warnings("Pod", text) == []
+
+
+def test_every_creation_time_column_is_a_date() -> None:
+    columns = [column for resource in REGISTRY.resources for column in resource.columns]
+    assert {column.type for column in columns if column.name == "Created At"} == {"date"}

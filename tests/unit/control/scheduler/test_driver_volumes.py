@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -115,3 +116,10 @@ def test_a_volume_is_made_only_where_its_class_allows_it(node: Any, pod: Any, ta
     nodes.volumes = lookup(claim("new"), storage_class={"allowedTopologies": terms})
     (refusal,) = volume_binding.refuse(pod("p", **uses("new")), nodes)
     assert nodes.named(refusal.nodes & nodes.alive) == ["in-b"]
+
+
+def test_a_claim_that_names_a_missing_volume_gets_no_node(node: Any, pod: Any, table: Any) -> None:
+    nodes = table(node("a"))
+    nodes.volumes = replace(lookup(claim("one", "absent")), volume=lambda _name: None)
+    refusals = volume_binding.refuse(pod("p", **uses("one")), nodes)
+    assert [refusal.reason for refusal in refusals] == [volume_binding.IMMEDIATE]

@@ -15,10 +15,12 @@ from prometheus_client import generate_latest
 from control.admission import CREATE, Request, View
 from control.api import audit
 from control.api.context import ApiContext
+from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.webhooks.admission import WebhooksAndPolicies
 from control.ca.identity import Caller
 from control.registry import REGISTRY
+from control.registry.custom.kinds import kinds_of
 from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from control.store.interface import Delete, Put, StoreError, Txn
 from control.store.local import LocalStore
@@ -356,3 +358,41 @@ async def test_a_batch_commits_its_first_writes_while_a_slow_webhook_delays_the_
     documents = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}} for name in "abc"]
     await api.client.batch([api.client.create_request(document, "default") for document in documents])
     assert stored_at_each_call == [0, 1, 2]
+
+
+async def create_widget(api: Any, *operations: dict[str, Any]) -> tuple[list[dict[str, Any]], pb.WriteResponse]:
+    """Create a custom resource under two webhooks with the same patch. Return their requests and the response."""
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    names = {"plural": "widgets", "kind": "Widget"}
+    api.context = replace(api.context, registry=api.context.registry.copy())
+    api.context.registry.set_custom(
+        kinds_of({"spec": {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}})
+    )
+    seen = seeing(api, "widgets", operations=operations)
+    rule = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["widgets"]}
+    twice = {"metadata": {"name": "m"}, "webhooks": [{**HOOK, "rules": [rule]}] * 2}
+    api.context.dynamic_admission[0].take({MUTATING_WEBHOOKS.key("", "m"): twice})
+    widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a", "labels": {"a": "b"}}}
+    request = pb.CreateRequest(object=pb.Object(json=msgspec.json.encode(widget)))
+    return seen, await Handlers(api.context).create(request, api.admin)
+
+
+async def test_an_unknown_field_reaches_the_next_webhook_but_not_the_store(api: Any) -> None:
+    seen, response = await create_widget(api, {"op": "add", "path": "/note", "value": 1})
+    assert seen[1]["object"]["note"] == 1
+    assert "note" not in msgspec.json.decode(response.object.json)
+
+
+async def test_malformed_metadata_of_a_custom_resource_is_dropped_with_a_warning(api: Any) -> None:
+    _, response = await create_widget(api, {"op": "add", "path": "/metadata/labels", "value": []})
+    assert "labels" not in msgspec.json.decode(response.object.json)["metadata"]
+    assert any("metadata.labels" in warning for warning in response.warnings)
+
+
+async def test_a_webhook_sees_a_missing_port_as_zero(api: Any) -> None:
+    seen = seeing(api, "pods")
+    container = {"name": "c", "image": "i", "readinessProbe": {"tcpSocket": {}}}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [container]}}
+    with pytest.raises(ApiError, match="port"):
+        await api.client.create(pod)
+    assert seen[0]["object"]["spec"]["containers"][0]["readinessProbe"]["tcpSocket"] == {"port": 0}

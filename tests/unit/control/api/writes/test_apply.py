@@ -475,3 +475,20 @@ async def test_none_from_the_sdk_stays_in_a_field_without_a_schema(cluster: Patc
     revision = manifest("apps/v1", "ControllerRevision", revision=1, data={"a": None})
     (result,) = await cluster.api.client_of(cluster.api.admin).apply(revision, server_side=True)
     assert json.loads(result.object.json)["data"] == {"a": None}
+
+
+async def test_applying_a_v1_autoscaler_does_not_write_its_status_through_an_annotation(cluster: Patcher) -> None:
+    spec = {"maxReplicas": 2, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "a"}}
+    autoscaler = manifest("autoscaling/v1", "HorizontalPodAutoscaler", spec=spec)
+    conditions = '[{"type":"AbleToScale","status":"True"}]'
+    autoscaler["metadata"]["annotations"] = {"autoscaling.alpha.kubernetes.io/conditions": conditions}
+    await cluster.apply(autoscaler, api_version="autoscaling/v1")
+    await cluster.apply(autoscaler, api_version="autoscaling/v1")
+    assert cluster.outcome == "UNCHANGED"
+
+
+async def test_an_empty_list_of_a_client_side_apply_conflicts_as_in_kubernetes(cluster: Patcher) -> None:
+    role = manifest(f"{RBAC}/v1", "ClusterRole", rules=[])
+    await cluster.create({**role, "metadata": {"name": "x", "annotations": {LAST_APPLIED: json.dumps(role)}}})
+    with pytest.raises(ApiError, match=r"conflict with .*\.rules"):
+        await cluster.apply({**role, "rules": [RULE]}, "kubectl")

@@ -121,3 +121,12 @@ async def test_a_template_that_is_not_in_the_history_is_no_rollback(api):
     await revision_of(api, deployment, workload(refused_variable(), kind="ReplicaSet"))
     await set_variables(api, VALID)
     assert await refused_fields(set_variables(api, VALID, refused_variable()))
+
+
+@pytest.mark.parametrize("removed", [["selector"], ["selector", "ipFamilies", "ipFamilyPolicy"]])
+async def test_the_removal_of_a_headless_services_selector_can_be_undone(api, removed):
+    spec = {"clusterIP": "None", "selector": {"a": "b"}, "ports": [{"port": 80}]}
+    await api.client.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": spec})
+    patched = await api.client.patch("services", "s", {"spec": dict.fromkeys(removed)})
+    await api.client.undo(int(patched["metadata"]["resourceVersion"]))
+    assert (await api.client.get("services", "s"))["spec"]["selector"] == {"a": "b"}

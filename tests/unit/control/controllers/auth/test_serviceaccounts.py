@@ -63,3 +63,9 @@ def test_a_secret_goes_with_its_account(held: str, account: str, now: Any) -> No
     (gone,) = serviceaccounttokens.reconcile(serviceaccounttokens.View(secret(held), account, {}), now).intents
     assert isinstance(gone, Delete)
     assert gone.uid == "u"
+
+
+def test_a_filled_secret_is_not_written_only_to_restore_its_annotation(now: Any) -> None:
+    data = {"token": "dA==", "ca.crt": "Yw=="}
+    view = serviceaccounttokens.View(secret(**data), "sa-1", {"ca.crt": "Yw=="})
+    assert serviceaccounttokens.reconcile(view, now).intents == ()

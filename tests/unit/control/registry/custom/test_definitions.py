@@ -52,6 +52,12 @@ def test_a_column_shows_the_first_value_that_its_path_selects() -> None:
     assert (kind.row(document, NOW), warnings) == (["a", '["x","y"]', "x", None], [])
 
 
+def test_a_column_shows_an_object_as_go_writes_it() -> None:
+    kind, _ = define({"type": "object"}, ".spec")
+    assert kind.row is not None
+    assert kind.row({"metadata": {"name": "a"}, "spec": {"b": 2.0, "a": 1e21}}, NOW) == ["a", '{"a":1e+21,"b":2}']
+
+
 @pytest.mark.parametrize("path", [".status.conditions[?(@.type=='Ready'].status", ".spec.a[b]", ".a" * 1000])
 def test_a_path_that_does_not_parse_gets_a_warning_and_ends_the_table(path: str) -> None:
     kind, (warning,) = define({"type": "object"}, ".spec.a", path, ".spec.b")

@@ -138,3 +138,8 @@ def test_a_metric_cannot_lead_out_of_the_path_that_adapters_are_asked_by(client:
 def test_v2_omits_zero_current_replicas() -> None:
     converted = from_v1({"metadata": {}, "status": {"currentReplicas": 0, "desiredReplicas": 0}})
     assert converted["status"] == {"desiredReplicas": 0}
+
+
+def test_conditions_in_an_annotation_become_a_status_even_if_there_was_none() -> None:
+    metadata = {"name": "a", "annotations": {f"{ALPHA}conditions": '[{"type":"AbleToScale"}]'}}
+    assert from_v1({"metadata": metadata, "spec": {}})["status"] == {"conditions": [{"type": "AbleToScale"}]}

@@ -22,6 +22,7 @@ from tests.unit.control.registry.kinds.examples import (
     UPDATED_AT,
     VOLUME,
     create,
+    manifest,
     patched,
     update,
     with_spec,
@@ -29,6 +30,26 @@ from tests.unit.control.registry.kinds.examples import (
 
 BALANCER = with_spec(SERVICE, type="LoadBalancer")
 INDEXED = with_spec(JOB, completionMode="Indexed", completions=5, backoffLimitPerIndex=1)
+FLOW_SCHEMA = manifest(
+    "flowcontrol.apiserver.k8s.io/v1", "FlowSchema", spec={"priorityLevelConfiguration": {"name": "a"}}
+)
+PRIORITY_LEVEL = manifest(
+    "flowcontrol.apiserver.k8s.io/v1",
+    "PriorityLevelConfiguration",
+    spec={"type": "Limited", "limited": {"limitResponse": {"type": "Reject"}}},
+)
+ANY_REQUEST = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}
+ADMISSION_POLICY = manifest(
+    "admissionregistration.k8s.io/v1",
+    "ValidatingAdmissionPolicy",
+    spec={"matchConstraints": {"resourceRules": [ANY_REQUEST]}, "validations": [{"expression": "true"}]},
+)
+API_SERVICE = manifest(
+    "apiregistration.k8s.io/v1",
+    "APIService",
+    metadata={"name": "v1.example.com"},
+    spec={"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1},
+)
 TIMES = {"startTime": CREATED_AT, "completionTime": UPDATED_AT}
 
 
@@ -106,6 +127,19 @@ REFUSED = [
     (CLAIM, [{"allocatedResourceStatuses": {"storage": "Done"}}], "status.allocatedResourceStatuses"),
     (NAMESPACE, [{"phase": "Terminating"}], "status.Phase"),
     (NODE, [{"allocatable": {"cpu": "-1"}}], "status.allocatable.cpu"),
+    (FLOW_SCHEMA, [conditions("A", "A")], "status.conditions[1].type"),
+    (PRIORITY_LEVEL, [conditions("")], "status.conditions[0].type"),
+    (API_SERVICE, [{"conditions": [{"type": "Available", "status": "Yes"}]}], "status.conditions[0].status"),
+    (
+        ADMISSION_POLICY,
+        [{"typeChecking": {"expressionWarnings": [{"fieldRef": "spec.validations[0].expression"}]}}],
+        "status.typeChecking.expressionWarnings[0].warning",
+    ),
+    (
+        ADMISSION_POLICY,
+        [{"typeChecking": {"expressionWarnings": [{"fieldRef": "spec[", "warning": "a"}]}}],
+        "status.typeChecking.expressionWarnings[0].fieldRef",
+    ),
 ]
 ACCEPTED = [
     (with_spec(POD, restartPolicy="OnFailure"), [FAILED_CONTAINER, RUNNING_CONTAINER]),

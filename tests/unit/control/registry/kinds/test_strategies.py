@@ -275,3 +275,8 @@ def test_a_resize_ignores_other_changes() -> None:
 def test_a_micro_time_needs_six_decimals() -> None:
     with pytest.raises(ApiError, match="must have six decimals"):
         create(with_spec(LEASE, acquireTime=CREATED_AT))
+
+
+def test_a_lease_may_have_a_finalizer_without_a_path() -> None:
+    stored = update(create(LEASE).document, {"metadata": {"finalizers": ["cleanup.example.com"]}}).document
+    assert stored["metadata"]["finalizers"] == ["cleanup.example.com"]
