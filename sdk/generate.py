@@ -88,4 +88,5 @@ class StubsBuildHook(BuildHookInterface[Any]):
             build_data["force_include"] |= moved_module_stubs(here)
             for part in ("cli", "common"):
                 build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
+            build_data["force_include"][str(root / "cli" / "pytest_steersman")] = "pytest_steersman"
         generate_sdk(root, here)

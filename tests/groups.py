@@ -19,7 +19,7 @@ TESTS = Path(__file__).parent
 # Folders of `integration`, the longest first.
 LONG_FOLDERS = ("runtime", "rest", "clients", "faults", "cluster", "store", "api")
 # The modules of these folders share servers, which only one process should start. Elsewhere each module is a group.
-SHARING = ("clients", "conformance", "rest", "runtime")
+SHARING = ("clients", "conformance", "rest", "runtime", "testcluster")
 
 # Modules whose `lab` has three members instead of one.
 THREE_MEMBERS = (

@@ -69,6 +69,7 @@ COMMANDS = {
     "scale": "workloads.scale",
     "set": "objects.set",
     "taint": "admin.taint",
+    "test-cluster": "apps.testcluster",
     "token": "admin.cluster",
     "top": "containers.top",
     "trace": "insight.trace",
@@ -89,6 +90,7 @@ SECTIONS = {
     "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
     "Cluster management commands": (
         "lab",
+        "test-cluster",
         "cluster",
         "cluster-info",
         "user",

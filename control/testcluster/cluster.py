@@ -37,7 +37,9 @@ class Cluster:
         self._warnings: Counter[tuple[str, str]] = Counter()
         self._saved: states.State = {}
         self._saved_nodes: object = None
+        self._clean_revision = 0  # the store is known to have the saved state at this revision
         self.calls: dict[str, Callable[..., Awaitable[Any]]] = {
+            "ping": lambda: asyncio.sleep(0),
             "save": self.save,
             "reset": self.reset,
             "take_warnings": self.take_warnings,
@@ -65,6 +67,7 @@ class Cluster:
     async def save(self) -> None:
         self._saved = states.take(self._member.store)
         self._saved_nodes = self._nodes.save()
+        self._clean_revision = self._member.store.revision
 
     async def reset(self) -> None:
         """Return to the saved state.
@@ -72,8 +75,13 @@ class Cluster:
         The controllers start anew. Otherwise they would act on what they remember of the last test, such as queued
         Events, back-offs and pods that they expect.
         """
+        store = self._member.store
+        if store.revision == self._clean_revision:
+            self._nodes.restore(self._saved_nodes)
+            return
         async with self._member.controllers_paused():
-            await states.restore(self._member.store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
+            await states.restore(store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
+            self._clean_revision = store.revision
         await _wait_until(lambda: self._member.controllers_started)
 
     def _record_warning(self, request: str, text: str) -> None:

@@ -26,6 +26,7 @@ MAX_RETRIES = 3  # tests in one check; more failures than these have a common ca
 CLIENT = ("sdk/steersman", "common/steersman_common", "cli/steersman_cli")
 CHECKED = (
     *CLIENT,
+    "cli/pytest_steersman",
     "control",
     "node",
     "net",

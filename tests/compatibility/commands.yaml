@@ -2172,6 +2172,16 @@ steer set subject <1>: {takes: text, values: -1}
 steer taint: {does: command}
 steer taint --overwrite: {takes: nothing}
 steer taint <1>: {takes: text, values: -1, required: true}
+steer test-cluster: {does: command}
+steer test-cluster --filename: {takes: text, repeatable: true}
+steer test-cluster --kustomize: {takes: text}
+steer test-cluster --nodes: {takes: integer range, default: 1}
+steer test-cluster --recursive: {takes: nothing}
+steer test-cluster --system-pod: {takes: nothing}
+steer test-cluster -R: {takes: nothing}
+steer test-cluster -f: {takes: text, repeatable: true}
+steer test-cluster -k: {takes: text}
+steer test-cluster <1>: {takes: text, values: -1}
 steer token: {does: group}
 steer token create: {does: command}
 steer token create --control: {takes: nothing}

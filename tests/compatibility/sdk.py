@@ -24,6 +24,7 @@ REMEDY = (
 )
 OTHERS = ("steersman.cli.", "steersman.v1", "steersman.models.")
 CLIENT_PARTS = ("steersman._client.", "steersman._blocking")  # recorded where they are inherited or exported
+TESTING_PARTS = "steersman._testing."  # likewise, in `steersman.testing`
 PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem", "iter", "len")
 
 
@@ -54,6 +55,8 @@ def _module(public_name: str) -> Iterator[tuple[str, str]]:
         source = value.__module__ if is_part and public_name == "steersman.client" else home
         if public_name in ("steersman.controller", "steersman.models"):  # they export the names of private modules
             source = value.__module__
+        if ours and value.__module__.startswith(TESTING_PARTS):
+            source = value.__module__
         yield key, _description(value, source)
         if inspect.isclass(value) and value.__module__ == source:
             yield from ((f"{key}.{member}", description) for member, description in _members(value))
@@ -65,7 +68,7 @@ def _members(owner: type) -> Iterator[tuple[str, str]]:
     fields = _parameters(taken).defaults if taken.endswith(")") else {}
     for name in dir(owner):
         holder = next((one for one in owner.__mro__ if name in vars(one)), object)
-        public = not name.startswith("_") or name.strip("_") in PROTOCOLS
+        public = not name.startswith("_") or (name.endswith("__") and name.strip("_") in PROTOCOLS)
         if public and holder.__module__.startswith("steersman") and not (base and issubclass(base, holder)):
             description = _description(inspect.getattr_static(owner, name), owner.__module__, bound=True)
             if description != "value" or name not in fields:
@@ -78,7 +81,7 @@ def _base(owner: type) -> type | None:
         one for one in owner.__mro__[1:] if one.__module__.startswith("steersman") or issubclass(one, BaseException)
     )
     public = (base for base in ours if not base.__name__.startswith("_"))
-    return next((base for base in public if not base.__module__.startswith(CLIENT_PARTS)), None)
+    return next((base for base in public if not base.__module__.startswith((*CLIENT_PARTS, TESTING_PARTS))), None)
 
 
 def _description(value: Any, module: str, *, bound: bool = False) -> str:

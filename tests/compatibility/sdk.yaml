@@ -925,6 +925,14 @@ steersman.testing.BEGINS: value
 steersman.testing.Client: steersman.sync.Client
 steersman.testing.Cluster: steersman._testing.cluster.Cluster
 steersman.testing.NotSimulatedError: steersman._testing.cluster.NotSimulatedError
+steersman.testing.Cluster: 'class (kubeconfig, process, cleanups)'
+steersman.testing.Cluster.client: value
+steersman.testing.Cluster.env: property
+steersman.testing.Cluster.namespace: ()
+steersman.testing.Cluster.reset: ()
+steersman.testing.Cluster.save: ()
+steersman.testing.Cluster.take_warnings: ()
+steersman.testing.NotSimulatedError: callable
 steersman.testing.START_TIME: value
 steersman.testing.SimulatedCluster: class (process)
 steersman.testing.SimulatedCluster.kill_nodes: (*names)
@@ -933,6 +941,8 @@ steersman.testing.SimulatedCluster.settle: ()
 steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
 steersman.testing.existing_cluster: steersman._testing.cluster.existing_cluster
 steersman.testing.local_cluster: steersman._testing.cluster.local_cluster
+steersman.testing.existing_cluster: '(path=None, name='''', *, manifests=())'
+steersman.testing.local_cluster: '(*, nodes=1, manifests=(), system_pod=False)'
 steersman.testing.read_frame: steersman.frames.read_frame
 steersman.testing.renamed_names: steersman.deprecation.renamed_names
 steersman.testing.servers: steersman._testing.process.servers

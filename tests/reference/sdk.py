@@ -54,6 +54,7 @@ def blocks() -> Iterator[str]:
     _add_client_parts(modules["steersman.client"])
     modules["steersman.controller"] = _exports(controller, controller.__all__)
     modules["steersman.models"] = _exports(models, ["Model", "Resource", "field"])
+    _add_testing_parts(modules["steersman.testing"])
     types = [name for name in modules if name.startswith(TYPES)]
     described = [*MAIN_MODULES, *types]
     yield "## Modules"
@@ -74,6 +75,17 @@ def _add_client_parts(module: ast.Module) -> None:
     client.body[1:] = client_methods()
     results = ast.parse((SDK / "steersman" / "_client" / "results.py").read_text())
     module.body += [node for node in results.body if isinstance(node, ast.ClassDef)]
+
+
+def _add_testing_parts(module: ast.Module) -> None:
+    """Add what `steersman.testing` exports from its private modules."""
+    folder = SDK / "steersman" / "_testing"
+    exported = list(_definitions(ast.parse((folder / "cluster.py").read_text())))
+    steering = {node.name: node for node in _definitions(ast.parse((folder / "steering.py").read_text()))}
+    (cluster,) = (node for node in exported if node.name == "Cluster")
+    cluster.body = [node for node in cluster.body if getattr(node, "name", "") != "__init__"]
+    cluster.body += _definitions(steering.pop("Steering"))
+    module.body += [*exported, *steering.values()]
 
 
 def _exports(package: ModuleType, names: list[str]) -> ast.Module:

@@ -67,7 +67,7 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
         name: {file.split("/")[0] for file in wheel.namelist() if ".dist-info/" not in file}
         for name, wheel in wheels.items()
     }
-    client = {"steersman", "steersman_cli", "steersman_common"}
+    client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common"}
     assert tops == {"whole": client | {"steersman_servers"}, "client": client}
 
 

@@ -121,6 +121,11 @@ class Cluster(Steering):
         """Return the warnings that the API has sent to any client since the last call. An existing cluster gives none."""
         return self._call("take_warnings") if self.simulated else []
 
+    def _check_running(self) -> None:
+        """Raise RuntimeError, with the end of its log, if the cluster's process has ended."""
+        if self.simulated:
+            self._call("ping")
+
     def _call(self, name: str, /, **arguments: Any) -> Any:
         if self._process is None:
             raise NotSimulatedError(f"`{name}` works only in a simulated cluster, and {self.server} is a real one")

@@ -6,6 +6,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = (
+    "cli/pytest_steersman",
     "cli/steersman_cli",
     "common/steersman_common",
     "sdk/steersman",

@@ -1,0 +1,121 @@
+"""The pytest plug-in in a project of its own. One session runs most of the tests, because each starts a cluster."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from steersman.testing import Cluster
+from tests.support.testclusters import definition, named, run_pytest
+
+TESTS = """
+    import pytest
+
+    POD = {"nodeSelector": {"beta.kubernetes.io/os": "plan9"}, "containers": [{"name": "web", "image": "web"}]}
+
+    def create(cluster, kind, name, namespace, **fields):
+        metadata = {"name": name, "namespace": namespace}
+        return cluster.client.create({"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields})
+
+    @pytest.fixture
+    def settings(steersman_cluster):
+        return create(steersman_cluster, "ConfigMap", "settings", "default")
+
+    def test_manifests(steersman_cluster):
+        assert not steersman_cluster.client.list("widgets")
+
+    def test_leaves_things(steersman_cluster, steersman_namespace):
+        create(steersman_cluster, "ConfigMap", "left", "default")
+        create(steersman_cluster, "Pod", "earlier", steersman_namespace, spec=POD)
+
+    def test_fails(steersman_cluster, steersman_namespace):
+        create(steersman_cluster, "Pod", "picky", steersman_namespace, spec=POD)
+        steersman_cluster.client.wait("pods", "picky", "PodScheduled=False", steersman_namespace)
+        steersman_cluster._rest.request("GET", "/api/v1/endpoints")
+        assert False
+
+    def test_clean(settings, steersman_clean_cluster):
+        names = {item["metadata"]["name"] for item in steersman_clean_cluster.client.list("configmaps", "default")}
+        assert names == {"kube-root-ca.crt", "settings"}
+
+    def test_steers(steersman_cluster):
+        steersman_cluster.reset()
+
+    @pytest.mark.steersman_real_pods
+    def test_real(steersman_cluster):
+        pass
+"""
+
+
+def project(directory: Path) -> Path:
+    (directory / "crd.json").write_text(json.dumps(definition("Widget")))
+    (directory / "pytest.ini").write_text("[pytest]\nsteersman_manifests = crd.json\n")
+    return directory
+
+
+@pytest.fixture(scope="module")
+def output(tmp_path_factory: pytest.TempPathFactory) -> str:
+    return run_pytest(project(tmp_path_factory.mktemp("project")), TESTS)
+
+
+def section(output: str, title: str) -> str:
+    return output.partition(f"- {title} -")[2].partition("\n---")[0].partition("\n===")[0]
+
+
+def test_the_configured_manifests_are_installed(output: str):
+    assert "PASSED test_it.py::test_manifests" in output
+
+
+def test_the_reset_comes_before_the_fixtures_that_are_listed_first(output: str):
+    assert "PASSED test_it.py::test_clean" in output
+
+
+def test_a_test_that_needs_real_pods_is_skipped(output: str):
+    assert "needs real pods: run pytest with --steersman-lab" in output
+
+
+def test_a_failure_explains_only_its_own_unhealthy_pod(output: str):
+    why = section(output, "steer why")
+    assert ("steer why pod/picky" in why, "Cause:" in why, "earlier" in why) == (True, True, False), output
+
+
+def test_a_failure_lists_only_its_own_warnings_from_both_protocols(output: str):
+    requests = [line.partition(":")[0] for line in section(output, "API warnings").splitlines()[1:]]
+    assert requests == ["Create pod/picky", "GET /api/v1/endpoints"], output
+
+
+def test_a_given_cluster_is_not_reset(cluster: Cluster, tmp_path: Path):
+    cluster.client.create(named("ConfigMap", "precious"))
+
+    output = run_pytest(
+        tmp_path, TESTS, f"--steersman-kubeconfig={cluster.kubeconfig}", "-k", "clean or steers or real"
+    )
+
+    assert "1 passed, 2 skipped" in output
+    assert cluster.client.get("configmaps", "precious")
+
+
+def test_a_project_without_the_fixture_imports_nothing_else(tmp_path: Path):
+    tests = """
+        import sys
+
+        def test_it():
+            assert [name for name in sys.modules if "steersman" in name or "grpc" in name] == ["pytest_steersman"]
+    """
+    assert "1 passed" in run_pytest(tmp_path, tests)
+
+
+def test_the_client_alone_says_what_to_install(tmp_path: Path):
+    tests = """
+        import sys
+
+        sys.modules["steersman_servers"] = None
+
+        def test_it(steersman_cluster):
+            pass
+    """
+    assert "only the client is installed: run `pip install .`" in run_pytest(tmp_path, tests)
+
+
+def test_an_empty_option_does_not_select_simulated_pods(tmp_path: Path):
+    assert "--steersman-kubeconfig must not be empty" in run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=")

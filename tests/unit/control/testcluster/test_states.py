@@ -1,0 +1,91 @@
+"""A store returns to a saved state through new revisions."""
+
+import asyncio
+
+import pytest
+
+from control.registry import codec
+from control.store.interface import Delete, Put, Txn
+from control.store.local import LocalStore
+from control.testcluster import states
+from steersman.errors import ApiError
+
+KEY = "/core/configmaps/shop/settings"
+NAMESPACE = "/core/namespaces/shop"
+
+
+def put(key: str, uid: str = "first", data: str = "saved") -> Put:
+    return Put(key, *codec.encode({"metadata": {"name": key.rpartition("/")[2], "uid": uid}, "data": data}))
+
+
+async def write(store: LocalStore, *changes: Put | Delete) -> None:
+    await store.commit([Txn((change,)) for change in changes])
+
+
+async def events_of_reset(before: list[Put], after: list[Put | Delete]) -> list[tuple[str, str]]:
+    store = LocalStore()
+    await write(store, *before)
+    saved = states.take(store)
+    await write(store, *after)
+    watch = store.watch("", store.revision)
+    await states.restore(store, saved, lambda: None)
+    await write(store, Put("/end", b""))
+    events = []
+    while not events or events[-1].key != "/end":
+        events += (await anext(watch)).events
+    return [
+        ("deleted" if event.deleted else "modified" if event.previous else "added", event.key) for event in events[:-1]
+    ]
+
+
+async def test_a_changed_object_gets_its_old_content_with_a_new_resource_version():
+    store = LocalStore()
+    await write(store, put(KEY))
+    saved = states.take(store)
+    await write(store, put(KEY, data="changed"))
+
+    await states.restore(store, saved, lambda: None)
+
+    document = codec.decode_stored(store.peek(KEY).value)
+    assert (document["data"], document["metadata"]["resourceVersion"]) == ("saved", str(store.revision))
+
+
+async def test_an_object_that_was_changed_back_is_not_written():
+    assert await events_of_reset([put(KEY)], [put(KEY, data="changed"), put(KEY)]) == []
+
+
+async def test_an_object_of_the_same_name_is_deleted_before_the_saved_one_returns():
+    events = await events_of_reset([put(KEY)], [Delete(KEY), put(KEY, uid="second")])
+    assert events == [("deleted", KEY), ("added", KEY)]
+
+
+async def test_a_namespace_is_deleted_after_its_contents():
+    pod = "/core/pods/shop/web"
+    assert await events_of_reset([], [put(NAMESPACE), put(pod)]) == [("deleted", pod), ("deleted", NAMESPACE)]
+
+
+async def test_a_namespace_returns_before_its_contents():
+    events = await events_of_reset([put(NAMESPACE), put(KEY)], [Delete(KEY), Delete(NAMESPACE)])
+    assert events == [("added", NAMESPACE), ("added", KEY)]
+
+
+async def test_a_value_that_is_no_object_returns_unchanged():
+    store = LocalStore()
+    await write(store, Put("/allocations/nodeports/30000", b"shop/web"))
+    saved = states.take(store)
+    await write(store, Delete("/allocations/nodeports/30000"))
+
+    await states.restore(store, saved, lambda: None)
+
+    assert store.peek("/allocations/nodeports/30000").value == b"shop/web"
+
+
+async def test_a_writer_that_undoes_every_reset_is_reported():
+    class ContestedStore(LocalStore):
+        async def barrier(self) -> int:
+            await write(self, put(KEY))
+            await asyncio.sleep(0)
+            return self.revision
+
+    with pytest.raises(ApiError, match=f"a client keeps changing {KEY}"):
+        await states.restore(ContestedStore(), {}, lambda: None)
