@@ -59,10 +59,11 @@ from node.status.updater import StatusUpdater
 from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import volumes_on_disk
-from node.volumes.provisioned import ProvisionedVolumes
+from node.volumes.provisioner import ProvisionedVolumes
+from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
-from node.volumes.volumes import Volumes
+from node.volumes.volumes import PROVISIONED_RECORDS, Volumes
 from steersman.clock import Clock
 from steersman_common.kubelet.events import EventRecorder
 
@@ -156,13 +157,12 @@ class Parts:
             in_thread,
             self.sleep,
         )
-        self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir)
-
-        async def make_room(volume: PersistentVolume) -> None:
-            await self.trash.make_room(volume)  # the trash is built later
-
+        self.signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
+        notes = config.pods_dir.parent / PROVISIONED_RECORDS
+        self.room = Room(self.signals.disk_thresholds, assignments.objects["TrashedVolume"], notes, self.clock)
+        self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir, self.room.keep_free)
         self.local_volumes = ProvisionedVolumes(
-            assignments.volumes, self.volumes.notes, self.status_changed, in_thread, self.sleep, copy_failed, make_room
+            assignments.volumes, notes, self.status_changed, in_thread, self.sleep, copy_failed, self.room
         )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
@@ -231,12 +231,12 @@ class Parts:
             workers.restart_users,
             in_thread,
             self.sleep,
+            self.room.keep_free,
         )
 
     def _build_reclaiming(self) -> None:
         """The parts that free resources: cleanup of leftovers, image garbage collection, the trash and eviction."""
-        config = self.config
-        signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
+        config, signals = self.config, self.signals
         self.housekeeping = Housekeeping(self.pod_host, self.workers, self.data_plane.network)
         self.images = ImageCollector(
             self.runtime,
@@ -251,7 +251,7 @@ class Parts:
             self.assignments.volumes,
             self.assignments.objects["Namespace"],
             self.volumes.notes,
-            signals.disk_thresholds,
+            self.room,
             self.control.send,
             self.events,
             in_thread,
@@ -326,10 +326,13 @@ class Parts:
             claims=self.claim_usage.render,
             volumes=self.claim_usage.of_pod,
             proxy=data_plane.envoy.metrics,
+            room=self.room.of_disk,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        volume_streams = VolumeStreams(self.assignments, self.volumes.notes, config.cgroup_parent, self.trash)
+        volume_streams = VolumeStreams(
+            self.assignments, self.volumes.notes, config.cgroup_parent, self.trash, self.room
+        )
         inspections = InspectionServer(
             self.workers.find,
             self.pod_host.checkpoint.directory,

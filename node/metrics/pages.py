@@ -62,6 +62,7 @@ class PageSources:
         proxy: Envoy's metrics.
         volumes: the Summary API's VolumeStats for the claims of a pod ("namespace/name").
         stored: the local volumes on the node's disks, given more directories to search. It may wait for a disk.
+        room: what a backup's repository must leave free on the disk with an ID. It may wait for a disk.
     """
 
     node: str
@@ -73,6 +74,7 @@ class PageSources:
     volumes: Callable[[str], Sequence[Mapping[str, Any]]] = lambda _pod: ()
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
+    room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
 
 
 class Pages:
@@ -107,6 +109,9 @@ class Pages:
                 except OSError as error:
                     return Response(503, PLAIN, f"{error}\n".encode())
                 return Response(200, JSON, msgspec.json.encode({"volumes": volumes}))
+            case "room":
+                room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
+                return Response(200, JSON, msgspec.json.encode(room))
             case "metrics/envoy":
                 return Response(200, exposition.CONTENT_TYPE, await sources.proxy())
             case "metrics/cadvisor" | "metrics/resource" | "stats/summary" as name:

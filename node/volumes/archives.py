@@ -60,7 +60,7 @@ def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[t
         messages.seek(0)
         text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
         if process.returncode and ("Wrote only" in text or "No space left" in text):
-            raise OSError(f"the data does not fit: enlarge the claim, or free space on the node's disk ({text})")
+            raise OSError(f"the data does not fit into the volume: enlarge the claim, or use a larger one ({text})")
         # For an extended attribute that it cannot set, tar only prints a warning.
         if process.returncode not in exit_codes or "Cannot set" in text:
             raise OSError(text or f"tar exited with {process.returncode}")

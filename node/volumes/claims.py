@@ -12,6 +12,7 @@ from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
+from node.volumes.provisioned import KeepFree
 from steersman.types.core import Pod, Volume
 from steersman_common.intree import DRIVERS
 from steersman_common.references import claim_name, claim_names
@@ -34,9 +35,9 @@ UNSUPPORTED_SOURCES: Final = (
 HOSTNAME: Final = "kubernetes.io/hostname"  # the label that holds a node's name
 
 
-def sources(notes: Path, mounts: Path) -> tuple[VolumePlugin, ...]:
+def sources(notes: Path, mounts: Path, keep_free: KeepFree) -> tuple[VolumePlugin, ...]:
     """Return the plug-ins that need nothing but this host. For the directories see `LocalPlugin`."""
-    return LocalPlugin(notes, mounts / "local"), HostPathPlugin(), NfsPlugin(mounts / "nfs")
+    return LocalPlugin(notes, mounts / "local", keep_free), HostPathPlugin(), NfsPlugin(mounts / "nfs")
 
 
 def is_served(volume: Volume) -> bool:

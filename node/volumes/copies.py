@@ -1,57 +1,63 @@
-"""Clones volumes on this host (a claim's `dataSource`).
+"""Copies disk images and directories on this host, for clones and backups. With reflinks (XFS, Btrfs) that is nearly instant.
 
-A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
-writes. With reflinks (XFS, Btrfs) that is nearly instant. Plain directories and block volumes cannot be frozen, so stop
-their writers before cloning them.
-
-A clone appears when it is complete and synced. `freezing` thaws the original even if the agent is killed meanwhile.
+A copy stops when its `check` raises, and when the agent dies. The caller deletes a partial copy. All functions block,
+and raise OSError.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.volumes import archives, diskimage, freezing, staging
+from node.volumes import archives
+from steersman_common.volumearchives import environment
 
 COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
+ENDS_WITH_AGENT: Final = ("setpriv", "--pdeathsig", "KILL")
+CHECK_S: Final = 0.01  # a fast disk takes tens of megabytes in this time
+
+Check = Callable[[], None]
 
 
-def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatted: bool) -> None:
-    """Copy a disk image. If it is `formatted`, `place` is the original's mount point. Raises OSError."""
-    if formatted:
-        diskimage.mount(original, place, 0)
-    temporary = image.with_name(f".{image.name}")
+def copy_image(original: Path, image: Path, check: Check) -> None:
+    """Copy a disk image. Blocks of zeros become holes."""
+    _copy(str(original), image, check)
+
+
+def copy_directory(original: Path, fresh: Path, check: Check) -> None:
+    """Copy a directory's contents, with their owners, into a new one."""
     try:
-        with freezing.frozen([place], notes) if formatted else flushed(diskimage.attach(original)):
-            run(*COPY, str(original), str(temporary))
-        run("sync", str(temporary))
-    except OSError:
-        temporary.unlink(missing_ok=True)  # the partial copy may have filled the disk
-        raise
-    temporary.rename(image)
+        _copy(f"{original}/.", fresh, check)
+    except OSError as error:
+        if os.strerror(errno.ENAMETOOLONG) not in str(error):
+            raise
+        run("find", str(fresh), "-mindepth", "1", "-delete")
+        with archives.unpacking(fresh) as write, archives.packing(original, in_use=True) as chunks:
+            for chunk in chunks:
+                check()
+                write(chunk)
 
 
-def copy_directory(original: Path, fresh: Path) -> None:
-    """Copy a directory's contents, with their owners, into a new one. Raises OSError."""
-    try:
+def _copy(source: str, target: Path, check: Check) -> None:
+    wrapper = ENDS_WITH_AGENT if shutil.which(ENDS_WITH_AGENT[0]) else ()
+    command, errors = (*wrapper, *COPY, source, str(target)), None
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, env=environment()) as process:
         try:
-            run("env", "LC_ALL=C", *COPY, f"{original}/.", str(fresh))
-        except OSError as error:
-            if os.strerror(errno.ENAMETOOLONG) not in str(error):
-                raise
-            run("find", str(fresh), "-mindepth", "1", "-delete")
-            with archives.unpacking(fresh) as write, archives.packing(original, in_use=True) as chunks:
-                for chunk in chunks:
-                    write(chunk)
-    except OSError:
-        staging.remove(fresh)  # the partial copy may have filled the disk
-        raise
+            while errors is None:
+                check()
+                with suppress(subprocess.TimeoutExpired):
+                    _, errors = process.communicate(timeout=CHECK_S)
+        finally:
+            process.kill()
+    if process.returncode:
+        raise OSError(" ".join(errors.decode(errors="replace").split()) or f"cp exited with {process.returncode}")
 
 
 @contextmanager

@@ -49,7 +49,6 @@ LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # inodes per block group in images from earlier versions: one per four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
-RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservations leave free, to avoid evictions
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
 
@@ -141,10 +140,17 @@ def holds(image: Path, mount_point: Path, size: int) -> bool:
     return superblock.size >= _with_overhead(size, dense=superblock.dense)
 
 
-def reserve(image: Path, *, required: bool) -> None:
-    """Allocate all blocks of an image. Unless that is `required`, only if the disk has plenty of room. Raises OSError."""
+def extend(image: Path, size: int, *, formatted: bool) -> None:
+    """Make an image's file large enough to hold `size` bytes. Its file system grows at the next mount. Raises OSError."""
+    required_bytes = _with_overhead(size, dense=_superblock(image).dense) if formatted else _in_blocks(size)
+    if image.stat().st_size < required_bytes:
+        os.truncate(image, required_bytes)
+
+
+def reserve(image: Path) -> None:
+    """Allocate all blocks of an image. Raises OSError."""
     disk, missing_bytes = shutil.disk_usage(image), unallocated(image)
-    if not missing_bytes or (not required and disk.free - missing_bytes < RESERVE_LEAVES * disk.total):
+    if not missing_bytes:
         return
     if missing_bytes > disk.free:  # a failed allocation would keep its blocks, and leave the disk full
         raise OSError(
@@ -159,6 +165,11 @@ def unallocated(image: Path) -> int:
     """How many bytes of an image have no disk space yet. Raises OSError."""
     status = image.stat()
     return max(0, status.st_size - status.st_blocks * 512)
+
+
+def unwritten(image: Path, mount_point: Path) -> int:
+    """How many bytes of a mounted image's files are only in the cache, and have no disk space yet. Raises OSError."""
+    return max(0, shutil.disk_usage(mount_point).used - image.stat().st_blocks * 512)
 
 
 def lacks_room(image: Path) -> bool:
@@ -379,11 +390,7 @@ def grow(image: Path, size: int, mount_point: Path | None) -> None:
     """
     if mount_point is not None and (_holds(os.statvfs(mount_point), size) or not _may_grow_mounted()):
         return
-    required_bytes = (
-        _with_overhead(size, dense=_superblock(image).dense) if mount_point is not None else _in_blocks(size)
-    )
-    if image.stat().st_size < required_bytes:
-        os.truncate(image, required_bytes)
+    extend(image, size, formatted=mount_point is not None)
     device = _device(image)
     run("losetup", "--set-capacity", device)
     if mount_point is not None:

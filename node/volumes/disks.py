@@ -47,6 +47,11 @@ def remember(directory: Path, notes: Path) -> None:
         log.debug("cannot note the disk of %s, will retry: %s", directory, error)
 
 
+def is_known(directory: Path, notes: Path) -> bool:
+    """Whether the agent has seen data in a directory of this host's own disks."""
+    return _note(directory, notes).exists()
+
+
 def is_empty(directory: Path) -> bool:
     """Whether a directory has no entries, or does not exist. Raises OSError."""
     try:

@@ -45,7 +45,7 @@ def recorded(volume: PersistentVolume) -> VolumeState:
     return VolumeState(*(volume.metadata.annotations.get(key, "") for key in keys))
 
 
-def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
+def observe(volume: PersistentVolume, notes: Path, keep_free: provisioned.KeepFree = lambda _: 0) -> VolumeState | None:
     """The state of a volume on this host. None: there is nothing to report, as before its first use. Raises OSError."""
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
     if shared.is_shared(volume) and not path.parent.is_mount():
@@ -67,7 +67,7 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
         requested = str(volume.spec["capacity"]["storage"])
         if not image.exists():
             return VolumeState(local.DIRECTORY, requested)
-        provisioned.reserve(volume)
+        provisioned.reserve(volume, keep_free)
         state = VolumeState(local.IMAGE, requested if provisioned.has_grown(volume) else _smaller_capacity(volume))
         if diskimage.lacks_room(image):
             message = (
@@ -114,6 +114,7 @@ class VolumeMonitor:
         restart_users: Callable[[PersistentVolume], None],
         in_thread: InThread,
         sleep: Sleep,
+        keep_free: provisioned.KeepFree = lambda _: 0,
     ) -> None:
         self._node = node
         self._volumes = volumes
@@ -122,6 +123,7 @@ class VolumeMonitor:
         self._restart_users = restart_users
         self._in_thread = in_thread
         self._sleep = sleep
+        self._keep_free = keep_free
         self._changed = asyncio.Event()
         self._settled: dict[str, str] = {}  # by uid: the resource version that showed the volume's state
         self._repair_errors: dict[str, str] = {}  # by uid
@@ -163,7 +165,7 @@ class VolumeMonitor:
             return  # the volume has moved, so this node's old copy does not show its state
         self._settled.pop(volume.uid, None)
         try:
-            state: VolumeState | None = await self._in_thread(observe, volume, self._notes)
+            state: VolumeState | None = await self._in_thread(observe, volume, self._notes, self._keep_free)
         except OSError as error:
             log.warning("volume %s cannot be checked: %s", volume.name, error)
             self._settled[volume.uid] = volume.metadata.resource_version
@@ -194,7 +196,7 @@ class VolumeMonitor:
         The file system can be checked only while it is unmounted. New containers wait for the check.
         """
         try:
-            await self._in_thread(provisioned.prepare, volume, self._notes)
+            await self._in_thread(provisioned.prepare, volume, self._notes, self._keep_free)
         except diskimage.InUseError:
             self._restart_users(volume)
         except (ConfigError, OSError) as error:

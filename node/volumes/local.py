@@ -29,7 +29,8 @@ class LocalPlugin(VolumePlugin):
 
     source = "local"
 
-    def __init__(self, notes: Path, mounts: Path) -> None:
+    def __init__(self, notes: Path, mounts: Path, keep_free: provisioned.KeepFree = lambda _: 0) -> None:
+        self._keep_free = keep_free
         self._notes = notes
         self._mounts = PodMounts(mounts)
         self._writers: dict[str, _Writers] = {}  # by volume
@@ -37,7 +38,11 @@ class LocalPlugin(VolumePlugin):
 
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
-        path = provisioned.prepare(use.volume, self._notes) if is_local(use.volume) else Path(use.source["path"])
+        path = (
+            provisioned.prepare(use.volume, self._notes, self._keep_free)
+            if is_local(use.volume)
+            else Path(use.source["path"])
+        )
         if not path.exists():
             raise ConfigError(f'path "{path}" does not exist')
         if not is_local(use.volume) and path.is_dir():

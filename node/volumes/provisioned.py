@@ -6,7 +6,7 @@
 A directory's size limit is enforced by project quotas or, without them, by a loop-mounted disk image. If neither is
 possible, or the directory predates disk images, its usage is only monitored (`VolumeUsage.enforced`).
 
-A volume is created for its first pod. A clone (`copies`) is created as soon as the node learns of it. A volume is
+A volume is created for its first pod. A clone (`clones`) is created as soon as the node learns of it. A volume is
 deleted only when the control plane requests it, immediately or after its time in the `trash`. It is not deleted when a
 pod or the agent stops, or when the control plane stops sending the volume.
 
@@ -19,11 +19,11 @@ until an administrator accepts the loss. While its disk is not mounted, a volume
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 import logging
+import shutil
 import threading
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -31,11 +31,9 @@ from typing import Any, Final
 import msgspec
 
 from node.host import mounts as kernel
-from node.host.commands import run
-from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, disks, freezing, quota, shared, staging
+from node.volumes import diskimage, disks, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -44,7 +42,6 @@ from steersman import quantity
 from steersman._files import sync_directory, write_atomically
 from steersman_common.localvolumes import (
     ADOPTED,
-    COPY_OF,
     DIRECTORY,
     IMAGE,
     LAYOUT,
@@ -57,7 +54,6 @@ from steersman_common.localvolumes import (
     is_local,
     missing_message,
     moving_message,
-    name_on_node,
     node_of,
 )
 from steersman_common.trash import RESTORED_FROM
@@ -66,15 +62,20 @@ log = logging.getLogger(__name__)
 
 RETRY_S: Final = 10.0  # the delay before retrying a failed deletion or clone
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
+RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservations leave free
 # One lock per directory name, because several pods of a volume may start at once.
 _volume_locks = KeyedLocks()
 
-MakeRoom = Callable[[PersistentVolume], Coroutine[Any, Any, None]]  # see `Trash.make_room`
+KeepFree = Callable[[Path], int]  # the bytes that an optional reservation leaves free on a directory's disk
 
 
 def volume_lock(volume: PersistentVolume) -> threading.RLock:
     """Return the lock that is held while a volume's files are changed or examined."""
-    return _volume_locks[path_of(volume).name]
+    return lock_at(path_of(volume))
+
+
+def lock_at(path: Path) -> threading.RLock:
+    return _volume_locks[path.name]
 
 
 def description_of(path: Path) -> Path:
@@ -100,6 +101,10 @@ def image_of(volume: PersistentVolume) -> Path:
 
 def is_block(volume: PersistentVolume) -> bool:
     return volume.spec.get("volumeMode") == "Block"
+
+
+def namespace_of(volume: PersistentVolume) -> str:
+    return str((volume.spec.get("claimRef") or {}).get("namespace", ""))
 
 
 def size_of(volume: PersistentVolume) -> int:
@@ -149,7 +154,7 @@ def check_disk(volume: PersistentVolume, notes: Path) -> None:
         raise ConfigError(reason)
 
 
-def prepare(volume: PersistentVolume, notes: Path) -> Path:
+def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = lambda _: 0) -> Path:
     """Create and mount a volume if necessary, and return its directory or device.
 
     Raises:
@@ -178,9 +183,9 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
             diskimage.mount(image, path, size_of(volume), discard=not _is_reserved(volume))
         _grow(volume)
         if image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED:
-            diskimage.reserve(image, required=True)
+            diskimage.reserve(image)
         elif image.exists():
-            reserve(volume)
+            reserve(volume, keep_free)
         return path
 
 
@@ -199,16 +204,21 @@ def _is_reserved(volume: PersistentVolume) -> bool:
     return volume.metadata.annotations.get(SIZE) == RESERVED or size_of(volume) <= RESERVED_UP_TO
 
 
-def reserve(volume: PersistentVolume) -> None:
-    """Try to preallocate an image that is small or is annotated as reserved.
+def reserve(volume: PersistentVolume, keep_free: KeepFree) -> None:
+    """Try to preallocate an image that is annotated as reserved, or that is small and on a disk with plenty of room.
 
     This must be repeated, because resizing and fstrim make the image sparse again.
     """
-    if _is_reserved(volume):
-        try:
-            diskimage.reserve(image_of(volume), required=volume.metadata.annotations.get(SIZE) == RESERVED)
-        except OSError as error:
-            log.debug("cannot reserve disk space for volume %s: %s", volume.name, error)
+    image = image_of(volume)
+    try:
+        if not _is_reserved(volume) or not (missing_bytes := diskimage.unallocated(image)):
+            return
+        disk = shutil.disk_usage(image)
+        has_plenty = disk.free - missing_bytes >= max(RESERVE_LEAVES * disk.total, keep_free(image.parent))
+        if has_plenty or volume.metadata.annotations.get(SIZE) == RESERVED:
+            diskimage.reserve(image)
+    except OSError as error:
+        log.debug("cannot reserve disk space for volume %s: %s", volume.name, error)
 
 
 def has_grown(volume: PersistentVolume) -> bool:
@@ -234,45 +244,6 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
         write_atomically(note, text)
     if not shared.is_shared(volume):
         disks.remember(path_of(volume).parent, notes)
-
-
-def copy(volume: PersistentVolume, notes: Path) -> None:
-    """Create a clone of another volume, unless it already exists. Raises ConfigError, OSError."""
-    original, path = Path(volume.metadata.annotations[COPY_OF]), path_of(volume)
-    with _volume_locks[original.name], volume_lock(volume):
-        if expected_layout(volume, notes):
-            return  # it was already copied; if that copy is lost, the source's newer data must not replace it
-        if not path.exists() and not image_of(volume).exists():
-            check_disk(volume, notes)
-            make_directory(path.parent, Path(path.anchor))
-            if staging.image_at(original).exists():
-                copies.copy_image(
-                    staging.image_at(original), original, image_of(volume), notes, formatted=not is_block(volume)
-                )
-            elif original.is_dir():
-                _copy_directory(volume, original)
-            else:
-                raise ConfigError(f'the clone source "{original}" no longer exists')
-        sync_directory(path.parent)
-        record_layout(volume, notes)
-
-
-def _will_copy_image(volume: PersistentVolume, notes: Path) -> bool:
-    """Whether `copy` would write a new image."""
-    original = staging.image_at(Path(volume.metadata.annotations[COPY_OF]))
-    return not expected_layout(volume, notes) and not image_of(volume).exists() and original.exists()
-
-
-def _copy_directory(volume: PersistentVolume, original: Path) -> None:
-    path = path_of(volume)
-    temporary = path.with_name(f".{path.name}")
-    staging.remove(temporary)
-    temporary.mkdir()
-    if quota.project_of(original):
-        quota.limit(temporary, size_of(volume))
-    copies.copy_directory(original, temporary)
-    run("sync", "--file-system", str(temporary))
-    temporary.rename(path)
 
 
 def _make_device(volume: PersistentVolume) -> None:
@@ -337,11 +308,6 @@ def to_delete(volume: PersistentVolume) -> bool:
     return is_local(volume) and volume.deleting and PROTECTION not in volume.metadata.finalizers
 
 
-def to_copy(volume: PersistentVolume) -> bool:
-    """Whether a volume is a clone of another volume."""
-    return is_local(volume) and not volume.deleting and COPY_OF in volume.metadata.annotations
-
-
 def owns_path(volume: PersistentVolume) -> bool:
     """Return whether the path was provisioned for this volume, or adopted by it. Other paths are never deleted."""
     return path_of(volume).name == volume.metadata.annotations.get(ADOPTED, volume.name)
@@ -375,99 +341,3 @@ def delete(volume: PersistentVolume, notes: Path, volumes: Iterable[PersistentVo
             staging.remove(path)
             description_of(path).unlink(missing_ok=True)
             log.info("deleted the data of volume %s", volume.name)
-
-
-class ProvisionedVolumes:
-    """Clones and deletes the node's provisioned volumes. `failed` gets a volume that cannot be cloned, and the reason."""
-
-    def __init__(
-        self,
-        volumes: Mapping[str, PersistentVolume],
-        notes: Path,
-        changed: Callable[[], None],
-        in_thread: InThread,
-        sleep: Sleep,
-        failed: Callable[[PersistentVolume, str], None],
-        make_room: MakeRoom,
-    ) -> None:
-        self._volumes = volumes
-        self._notes = notes
-        self._changed = changed
-        self._in_thread = in_thread
-        self._sleep = sleep
-        self._failed = failed
-        self._make_room = make_room
-        self._deleted: set[str] = set()  # uids of deleted volumes
-        self._copied: set[str] = set()  # uids of complete clones
-        self._copying = ""  # uid of the clone in progress
-        self._requested = asyncio.Event()
-        self._copy_requested = asyncio.Event()
-
-    def names(self) -> list[str]:
-        """Return the names for the node's `status.volumesInUse`, which keeps a PersistentVolume until its data is gone."""
-        volumes: Iterable[PersistentVolume] = self._volumes.values()
-        return sorted(name_on_node(volume.name) for volume in volumes if is_local(volume) and self._is_present(volume))
-
-    def _is_present(self, volume: PersistentVolume) -> bool:
-        return volume.uid not in self._deleted and (not to_copy(volume) or volume.uid in self._copied)
-
-    def wake(self) -> None:
-        """Report changed volumes, and wake the loops that clone and delete.
-
-        New volumes are reported at once, even while a deletion is running. Otherwise their PersistentVolumes could be
-        removed before their data.
-        """
-        self._changed()
-        self._requested.set()
-        self._copy_requested.set()
-
-    async def copy(self) -> None:
-        """Create the requested clones, until cancelled."""
-        await self._in_thread(freezing.thaw, self._notes)
-        await self._in_thread(staging.sweep, self._notes)
-        while True:
-            await self._copy_requested.wait()
-            self._copy_requested.clear()
-            self._copied &= {volume.uid for volume in self._volumes.values()}
-            for name in list(self._volumes):
-                volume = self._volumes.get(name)
-                if volume is None or not to_copy(volume) or volume.uid in self._copied:
-                    continue
-                self._copying = volume.uid
-                try:
-                    if await self._in_thread(_will_copy_image, volume, self._notes):
-                        await self._make_room(volume)
-                    await self._in_thread(copy, volume, self._notes)
-                except (ConfigError, OSError) as error:
-                    self._failed(volume, str(error))
-                    self._copy_requested.set()
-                else:
-                    self._copied.add(volume.uid)
-                    self._changed()
-                self._copying = ""
-                self._requested.set()  # it may have been marked for deletion meanwhile
-            if self._copy_requested.is_set():
-                await self._sleep(RETRY_S)
-
-    async def run(self) -> None:
-        """Delete the volumes that are marked for deletion, until cancelled."""
-        while True:
-            await self._requested.wait()
-            self._requested.clear()
-            self._deleted &= {volume.uid for volume in self._volumes.values()}
-            skipped = {*self._deleted, self._copying}
-            for volume in [
-                candidate
-                for candidate in self._volumes.values()
-                if to_delete(candidate) and candidate.uid not in skipped
-            ]:
-                try:
-                    await self._in_thread(delete, volume, self._notes, list(self._volumes.values()))
-                except (ConfigError, OSError) as error:
-                    log.warning("cannot delete volume %s, will retry: %s", volume.name, error)
-                    self._requested.set()
-                else:
-                    self._deleted.add(volume.uid)
-            self._changed()
-            if self._requested.is_set():
-                await self._sleep(RETRY_S)

@@ -1,4 +1,4 @@
-"""Temporary volumes beside the real ones: the copy that a backup reads, and the volume that a restore fills.
+"""Temporary volumes beside the real ones: the copy that a backup reads, and the volume that a restore or clone fills.
 
 They are on the same disk as their volume, so that a copy can share its blocks and a restored volume can be renamed into
 place. Each is recorded in a note file, so that the next agent can delete it if this agent is killed.
@@ -7,19 +7,22 @@ place. Each is recorded in a note file, so that the next agent can delete it if 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.volumes import diskimage, disks, quota
+from node.volumes.locks import KeyedLocks
 from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
 
 NOTE_PREFIX: Final = ".staging-"
+_in_use: set[Path] = set()  # the notes of the temporary volumes that this agent is using
+_locks = KeyedLocks()  # by note
 
 
 def image_at(path: Path) -> Path:
@@ -32,12 +35,16 @@ def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
     path = volume_path.with_name(f".{volume_path.name}.{purpose}")
     note = notes / f"{NOTE_PREFIX}{path.name}"
     notes.mkdir(parents=True, exist_ok=True)
-    write_atomically(note, str(path), durable=True)
+    with _locks[note]:
+        write_atomically(note, str(path), durable=True)
+        _in_use.add(note)
     try:
         remove(path)
         yield path
     finally:
-        _discard(note)
+        with _locks[note]:
+            _in_use.discard(note)
+            _discard(note)
 
 
 def remove(path: Path) -> None:
@@ -51,10 +58,18 @@ def remove(path: Path) -> None:
             quota.release(path.parent, project)
 
 
-def sweep(notes: Path) -> None:
-    """Delete the temporary volumes of an earlier agent."""
-    for note in notes.glob(f"{NOTE_PREFIX}*"):
-        _discard(note)
+def sweep(notes: Path, in_directory: Callable[[Path], bool] = lambda _: True) -> bool:
+    """Delete the temporary volumes that an earlier agent or a failed deletion left. Returns whether there were any."""
+    has_swept = False
+    for note in list(notes.glob(f"{NOTE_PREFIX}*")):
+        with suppress(FileNotFoundError):
+            if note in _in_use or not in_directory(Path(note.read_text()).parent):
+                continue
+            with _locks[note]:  # waits for another thread that is deleting it
+                if note not in _in_use and note.exists():
+                    _discard(note)
+                has_swept |= not note.exists()
+    return has_swept
 
 
 def _discard(note: Path) -> None:

@@ -1,7 +1,7 @@
 """The node's part of the volume trash, which keeps the data of deleted claims for a while.
 
-The node erases a trashed volume when it expires or is deleted. When a disk runs low, some are erased early
-(`trashshares`).
+The node erases a trashed volume when it expires or is deleted. When pods fill a disk or a reserved volume needs space,
+some are erased early (`trashshares`). The agent's own temporary volumes go first (`room`).
 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import shutil
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -23,7 +22,8 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, quota, replaced, trashfiles, trashshares
+from node.volumes import diskimage, disks, provisioned, replaced, staging, trashfiles, trashshares
+from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
 from steersman.clock import Clock
 from steersman.types import Namespace
 from steersman.v1 import node_pb2
@@ -35,12 +35,7 @@ log = logging.getLogger(__name__)
 
 TICK_S: Final = 1.0
 CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to confirm an erasure
-STALLED_S: Final = 120.0  # after this long without progress, the trash no longer delays evictions
-# The trash leaves this much free above the eviction thresholds, for what pods write between two ticks.
-MARGIN_SHARE, MARGIN_BYTES_MAX, MARGIN_INODES_MAX = 0.05, 2 << 30, 50_000
 RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, any trash is erased, however little that helps
-
-Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and inodes below which pods are evicted
 
 
 @dataclass(slots=True)
@@ -66,7 +61,7 @@ class Trash:
         volumes: Mapping[str, PersistentVolume],
         namespaces: Mapping[str, Namespace],
         notes: Path,
-        thresholds: Thresholds,
+        room: Room,
         send: Callable[[node_pb2.AgentMessage], object],
         events: EventRecorder,
         in_thread: InThread,
@@ -77,7 +72,7 @@ class Trash:
         self._volumes = volumes
         self._namespaces = namespaces
         self._notes = notes
-        self._thresholds = thresholds
+        self._room = room
         self._send = send
         self._events = events
         self._in_thread = in_thread
@@ -86,7 +81,6 @@ class Trash:
         self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
-        self._requests: list[tuple[int, str, int]] = []  # the device, namespace and bytes of each `make_room`
         self._replaced_at: float | None = clock.monotonic()  # None while there is no replaced data to report
 
     def paths(self) -> set[str]:
@@ -97,16 +91,11 @@ class Trash:
         """Put the data that a restore has just replaced into the trash. Any thread may call this."""
         self._replaced_at = self._clock.monotonic()
 
-    def keep_free(self, directory: Path) -> int:
-        """Return the free bytes below which a disk loses trash or pods. Blocks, and raises OSError."""
-        return self._thresholds(directory.stat().st_dev)[0] + _margin(shutil.disk_usage(directory).total)
-
     def can_free(self, device: int, inodes: bool, missing: int = 0) -> bool:
         """Return whether the trash may still free the `missing` bytes or `inodes` on a disk, so that eviction should wait."""
-        now = self._clock.monotonic()
-        if device in self._freed_at and now - self._freed_at[device] < 2 * TICK_S:
-            return True  # some file systems free blocks in the background
-        if now - self._worked_at >= STALLED_S:
+        if self._is_freeing(device) or self._room.is_writing(device):
+            return True
+        if self._clock.monotonic() - self._worked_at >= STALLED_S:
             return False
         guaranteed = 0
         for progress in [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]:
@@ -116,28 +105,8 @@ class Trash:
                 guaranteed += progress.usage[inodes]
         return guaranteed > missing
 
-    async def make_room(self, volume: PersistentVolume) -> None:
-        """Wait until the disk can take a new image of a reserved volume, unless the trash cannot help. Raises OSError."""
-        candidates = [
-            trashed for trashed in self._unused() if not trashed.is_shared and not self._progress[trashed.uid].is_empty
-        ]
-        if not candidates or not _must_reserve(volume):
-            return
-        directory, device, needed = await self._in_thread(_new_reservation, volume)
-        request = (device, _namespace_of(volume), needed)
-        if not await self._in_thread(self._for_reservation, directory, candidates, _namespace_of(volume), needed):
-            return
-        deadline = self._clock.monotonic() + STALLED_S
-        self._requests.append(request)
-        try:
-            while (
-                await self._in_thread(_free, directory) < needed
-                and self.can_free(device, inodes=False)
-                and self._clock.monotonic() < deadline
-            ):
-                await self._sleep(TICK_S)
-        finally:
-            self._requests.remove(request)
+    def _is_freeing(self, device: int) -> bool:
+        return device in self._freed_at and self._clock.monotonic() - self._freed_at[device] < FREEING_S
 
     async def run(self) -> None:
         """Work until cancelled. Each shared directory has its own task, because its server may hang."""
@@ -185,13 +154,13 @@ class Trash:
         )
 
     async def _synchronize(self, volumes: Sequence[TrashedVolume]) -> None:
-        disks: dict[int, list[TrashedVolume]] = defaultdict(list)
+        by_device: dict[int, list[TrashedVolume]] = defaultdict(list)
         for trashed in volumes:
             await self._advance(trashed)
             progress = self._progress[trashed.uid]
             if trashed.state == TRASHED and progress.device is not None and not progress.is_empty:
-                disks[progress.device].append(trashed)
-        for device, candidates in disks.items():
+                by_device[progress.device].append(trashed)
+        for device, candidates in by_device.items():
             try:
                 victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
             except OSError as error:
@@ -230,46 +199,66 @@ class Trash:
             self._report(trashed)
 
     def _victims(
-        self, device: int, candidates: Sequence[TrashedVolume], volumes: Iterable[PersistentVolume]
+        self, device: int, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume]
     ) -> list[TrashedVolume]:
         """The volumes that free enough of a disk. Blocks, and raises OSError."""
         if trashfiles.device_of(candidates[0]) != device:
             raise OSError("its disk was mounted or unmounted")
         directory = Path(candidates[0].path).parent
-        disk, (least_bytes, least_inodes) = os.statvfs(directory), self._thresholds(device)
-        size, chosen = disk.f_blocks * disk.f_frsize, list[trashshares.Entry]()
-        requests = [request[1:] for request in list(self._requests) if request[0] == device]
-        requests += [(_namespace_of(volume), _waiting_reservation(device, volume)) for volume in volumes]
-        for namespace, needed in requests:
-            chosen = chosen or self._for_reservation(directory, candidates, namespace, needed)
-        for inodes, capacity, free, threshold, margin in (
-            (False, size, disk.f_bavail * disk.f_frsize, least_bytes, _margin(size)),
-            (True, disk.f_files, disk.f_favail, least_inodes, min(MARGIN_INODES_MAX, MARGIN_SHARE * disk.f_files)),
-        ):
-            if free < threshold + margin and not chosen:
-                entries = [self._entry(trashed, inodes) for trashed in candidates]
-                kept = trashshares.guaranteed(entries, capacity)
-                for entry in entries:
-                    self._progress.get(entry.uid, _Progress()).is_guaranteed[inodes] = entry in kept
-                reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
-                chosen = trashshares.for_shortage(entries, kept, free, threshold, margin, reserve)
-        uids = {entry.uid for entry in chosen}
+        if not self._choose(directory, device, candidates, volumes):
+            return []
+        # A killed agent may have left temporary volumes. Other shared directories may hang, and are skipped.
+        if staging.sweep(self._notes, lambda other: other == directory or disks.is_known(other, self._notes)):
+            self._freed_at[device] = self._clock.monotonic()
+            return []
+        # Choose again, because the first choice may have spent minutes on counting files.
+        uids = {entry.uid for entry in self._choose(directory, device, candidates, volumes)}
         return [trashed for trashed in candidates if trashed.uid in uids]
 
-    def _for_reservation(
-        self, directory: Path, candidates: Iterable[TrashedVolume], namespace: str, needed: int
+    def _choose(
+        self, directory: Path, device: int, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume]
     ) -> list[trashshares.Entry]:
-        """The volumes to erase so that a namespace can reserve bytes on a directory's disk. Blocks, and raises OSError."""
-        if not needed or needed <= (disk := shutil.disk_usage(directory)).free:
+        disk = os.statvfs(directory)
+        if self._room.is_writing(device):
             return []
-        entries = []
-        for trashed in candidates:
-            with suppress(OSError):
-                if trashfiles.device_of(trashed) == directory.stat().st_dev:
-                    entries.append(self._entry(trashed, inodes=False))
-        return trashshares.for_reservation(
-            entries, trashshares.guaranteed(entries, disk.total), namespace, needed - disk.free
-        )
+        chosen = self._for_reservations(disk, device, candidates, volumes)
+        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates)
+
+    def _for_reservations(
+        self,
+        disk: os.statvfs_result,
+        device: int,
+        candidates: Sequence[TrashedVolume],
+        volumes: Iterable[PersistentVolume],
+    ) -> list[trashshares.Entry]:
+        """The volumes to erase for the first reserved volume that the trash can make room for."""
+        for volume in volumes:
+            if (missing := _waiting_reservation(device, volume) - disk.f_bavail * disk.f_frsize) > 0:
+                entries = [self._entry(trashed, inodes=False) for trashed in candidates]
+                kept = trashshares.guaranteed(entries, disk.f_blocks * disk.f_frsize)
+                if chosen := trashshares.for_reservation(entries, kept, provisioned.namespace_of(volume), missing):
+                    return chosen
+        return []
+
+    def _for_shortage(
+        self, disk: os.statvfs_result, levels: Levels, candidates: Sequence[TrashedVolume]
+    ) -> list[trashshares.Entry]:
+        """The volumes to erase because the disk is low on bytes or, failing that, on inodes."""
+        for inodes, capacity, free in (
+            (False, disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize),
+            (True, disk.f_files, disk.f_favail),
+        ):
+            threshold, margin = levels.threshold[inodes], levels.margin[inodes]
+            if free >= threshold + margin:
+                continue
+            entries = [self._entry(trashed, inodes) for trashed in candidates]
+            kept = trashshares.guaranteed(entries, capacity)
+            for entry in entries:
+                self._progress.get(entry.uid, _Progress()).is_guaranteed[inodes] = entry in kept
+            reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
+            if chosen := trashshares.for_shortage(entries, kept, free, threshold, margin, reserve):
+                return chosen
+        return []
 
     def _entry(self, trashed: TrashedVolume, inodes: bool) -> trashshares.Entry:
         return trashshares.Entry(trashed.uid, trashed.spec.namespace, self._usage(trashed)[inodes])
@@ -319,36 +308,10 @@ class Trash:
             self._events.about(claim, reason, message, warning=True)  # the claim's users cannot read the node's events
 
 
-def _margin(disk_size: int) -> int:
-    return max(diskimage.MINIMUM_ROOM, min(MARGIN_BYTES_MAX, int(MARGIN_SHARE * disk_size)))
-
-
-def _namespace_of(volume: PersistentVolume) -> str:
-    return str((volume.spec.get("claimRef") or {}).get("namespace", ""))
-
-
-def _free(directory: Path) -> int:
-    return shutil.disk_usage(directory).free
-
-
-def _must_reserve(volume: PersistentVolume) -> bool:
-    size = volume.metadata.annotations.get(local.SIZE)
-    return local.is_local(volume) and "local" in volume.spec and size == local.RESERVED
-
-
-def _new_reservation(volume: PersistentVolume) -> tuple[Path, int, int]:
-    """An existing directory on a volume's disk, its device, and the bytes that a new image of the volume reserves."""
-    directory = next(parent for parent in provisioned.path_of(volume).parents if parent.exists())
-    formatted = not provisioned.is_block(volume)
-    has_no_image = diskimage.unsupported_reason() or (formatted and quota.available(directory))
-    size = 0 if has_no_image else diskimage.file_size(provisioned.size_of(volume), formatted=formatted)
-    return directory, directory.stat().st_dev, size
-
-
 def _waiting_reservation(device: int, volume: PersistentVolume) -> int:
     """How many bytes a volume must reserve on a disk before its pod can start."""
-    if _must_reserve(volume):
+    if local.is_local(volume) and volume.metadata.annotations.get(local.SIZE) == local.RESERVED:
         with suppress(OSError):
-            if (image := provisioned.image_of(volume)).stat().st_dev == device:
+            if "local" in volume.spec and (image := provisioned.image_of(volume)).stat().st_dev == device:
                 return diskimage.unallocated(image)
     return 0

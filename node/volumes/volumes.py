@@ -27,6 +27,7 @@ from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
 from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage
+from node.volumes.provisioned import KeepFree
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.subpath import bind_mount, opened
 from steersman import quantity
@@ -42,13 +43,19 @@ POD_MOUNTS = "podmounts"  # plug-ins' per-pod mounts
 class Volumes:
     """The volumes of all pods on this node, below `pods/<uid>/volumes/<name>`. They are also shown in `kubelet_dir`."""
 
-    def __init__(self, pods_root: Path, plugins: Iterable[VolumePlugin] = (), kubelet_dir: Path | None = None) -> None:
+    def __init__(
+        self,
+        pods_root: Path,
+        plugins: Iterable[VolumePlugin] = (),
+        kubelet_dir: Path | None = None,
+        keep_free: KeepFree = lambda _: 0,
+    ) -> None:
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
         self.notes = pods_root.parent / PROVISIONED_RECORDS
         self._served = ServedVolumes(
-            (*claims.sources(self.notes, pods_root.parent / POD_MOUNTS), *plugins), self._kubelet_paths
+            (*claims.sources(self.notes, pods_root.parent / POD_MOUNTS, keep_free), *plugins), self._kubelet_paths
         )
         # A pod's lock is held while its files are written.
         self._pod_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)

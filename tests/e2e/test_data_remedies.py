@@ -228,9 +228,9 @@ def test_erased_data_comes_from_a_backup(
     back_up(lab, flags)
     restore = ("backup", "restore", "--claim", f"{namespace}/{claim.name}", *flags)
     with cluster.nearly_full(spare_bytes=0):
-        output = refusal(lab, *restore, "--overwrite")
-        follow(lab, output, "transfer.streams: steer annotate pv {} {}=0 --overwrite")
-        lab.steer(*restore, "--overwrite")
+        assert "not enough free space" in refusal(lab, *restore, "--overwrite")
+    lab.steer("annotate", "pv", claim.volume_name, "steersman.io/trash-period=0")
+    lab.steer(*restore, "--overwrite")
     assert "its data is erased" in lab.run("delete", "pvc", claim.name, "-n", namespace).stderr
     eventually(lambda: not claim.copies(), "the volume is erased")
     output = refusal(lab, "undo", f"pvc/{claim.name}", "-n", namespace, "--yes")

@@ -22,7 +22,7 @@ import io
 import tarfile
 import tempfile
 from collections import Counter
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -175,7 +175,8 @@ class Backup:
 class PartWriter(io.RawIOBase):
     """Writes an archive to the repository. `part` describes it after `writing` has ended."""
 
-    def __init__(self, upload: Upload, file: str, progress: Progress) -> None:
+    def __init__(self, upload: Upload, file: str, progress: Progress, check_room: Callable[[int], None]) -> None:
+        self._check_room = check_room
         self._upload = upload
         self._file = file
         self._progress = progress
@@ -183,6 +184,7 @@ class PartWriter(io.RawIOBase):
         self._size = 0
 
     def write(self, data: Any) -> int:
+        self._check_room(self._size + len(data))
         self._upload.stream.write(data)
         self._digest.update(data)
         self._size += len(data)
@@ -199,7 +201,7 @@ def writing(restic: Restic, manifest: Manifest, file: str, progress: Progress, *
     """Add an archive to a backup."""
     tags = (TAG, f"backup={manifest.id}", f"cluster-uid={manifest.cluster_uid}", *tags)
     with restic.upload(file, manifest.cluster, tags, atomic=file == CLUSTER_FILE) as upload:
-        yield PartWriter(upload, file, progress)
+        yield PartWriter(upload, file, progress, restic.check_room)
 
 
 def finish(

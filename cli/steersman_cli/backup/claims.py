@@ -21,9 +21,10 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from steersman import quantity
+from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
@@ -133,12 +134,14 @@ class VolumeRestorer:
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
     ) -> AsyncIterator[transfer.Commit]:
         self._check_mode(saved, volume)
-        spare_bytes = saved.part.size if self.overwrite and "uid" in volume["metadata"] and not moves else 0
-        if spare_bytes and await self._has_no_trash(volume):
+        spare_bytes = saved.part.size if self.overwrite else 0
+        if spare_bytes and "uid" in volume["metadata"] and not moves and await self._has_no_trash(volume):
             spare_bytes = 0
             self.progress.warn(
                 f"the current data of {volume['metadata']['name']} will be erased, because its trash period is 0"
             )
+        if had_no_limit(self.backup.document_of(saved), saved.part.size, volume):
+            volume = merge_patch(volume, {"metadata": {"annotations": {local.SIZE: local.WATCHED}}})
 
         async def archive() -> AsyncGenerator[bytes, None]:
             if moves:  # the node has accepted the transfer, so it has no other data at that place
@@ -184,6 +187,8 @@ class VolumeRestorer:
                     if hold and not await self._set_hold(document, self.backup.manifest.id):
                         on_failure.push_async_callback(self.release, document)
                     await self._check(saved, document)  # a pod may have started meanwhile
+                for commit in self._commits.values():
+                    await commit.check()  # a node may have needed the space of its unpacked data
                 on_failure.pop_all()
             try:
                 yield
@@ -374,6 +379,19 @@ class VolumeRestorer:
 
 def _has_data(volume: Volume) -> bool:
     return volume.status != MISSING and volume_state(volume.document) != State.EMPTY
+
+
+def had_no_limit(saved: Document, archive_bytes: int, target: Document) -> bool:
+    """Whether a saved directory may hold more than its size, although it lacks the annotation that allows that.
+
+    Earlier versions dropped that annotation when they adopted or cloned a volume, and the first had no limits at all.
+    """
+    annotations = annotations_of(saved)
+    if annotations.get(local.LAYOUT) == local.IMAGE or annotations_of(target).get(local.LAYOUT) == local.IMAGE:
+        return False
+    capacity = quantity.units(str(target["spec"]["capacity"]["storage"]))
+    is_directory = saved["spec"]["volumeMode"] == "Filesystem" and local.SIZE not in annotations
+    return is_directory and (local.ADOPTED in annotations or archive_bytes > capacity)
 
 
 def new_volume(saved: Document, name: str, claim: Document, node: Node) -> Document:

@@ -10,6 +10,7 @@ import asyncio
 import tempfile
 from collections import defaultdict
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -22,7 +23,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
-from steersman_cli.backup import catalog, images
+from steersman_cli.backup import catalog, images, room
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
 from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
@@ -39,7 +40,7 @@ SMALL_PAGE: Final = 16  # so many of the largest objects fit into a response
 NOT_SAVED: Final = (("v1", "Event"), ("events.k8s.io/v1", "Event"), ("storage.steersman.io/v1", "TrashedVolume"))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Creator:
     """Makes one backup of the cluster `cluster`.
 
@@ -60,6 +61,7 @@ class Creator:
 
     async def run(self) -> tuple[Manifest, int]:
         """Returns the manifest, and the bytes that were new to the repository. Raises ApiError, BackupError."""
+        self.restic = await room.guarded(self.client, self.restic)
         now = SystemClock().now()
         manifest = Manifest(
             f"{now.strftime(catalog.ID_TIME)}-{SystemEntropy().token(4)}", self.cluster, rfc3339(now), VERSION
@@ -67,6 +69,7 @@ class Creator:
         keys = await self.client.transport.unary("Cluster", "ExportKeys", cluster_pb2.ExportKeysRequest())
         if await asyncio.to_thread(self.restic.ensure_repository):
             self.progress.begin(f"created a new repository at {self.restic.display_name}")
+            await self._warn_of_lost_repository()
         self.progress.begin("saving the cluster's state")
         files = {f"{catalog.PKI}/{name}": keys.files[name] for name in sorted(keys.files)}
         files |= await self._state(manifest)
@@ -94,6 +97,18 @@ class Creator:
         if not manifest.failed and not self.drill_namespace:
             await self._record(manifest)
         return manifest, sum(part.added for part in (*manifest.parts, last))
+
+    async def _warn_of_lost_repository(self) -> None:
+        """Warn if the cluster's last backup went to the directory in which a repository has just been created."""
+        with suppress(ApiError):
+            record = (await self.client.get("configmaps", backups.RECORD_NAME, backups.RECORD_NAMESPACE)).get(
+                "data", {}
+            )
+            if self.restic.directory and record.get("repository") == self.restic.display_name:
+                self.progress.warn(
+                    f"backup {record.get('id')} went to {self.restic.display_name}, but there was no repository now. "
+                    "If its disk is not mounted, mounting it will hide this backup: mount it, and back up again"
+                )
 
     async def _state(self, manifest: Manifest) -> dict[str, bytes]:
         if (await self.client.members()).etcd:

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from steersman_cli.backup import ownership
+from steersman_common.mountpoints import FSTAB, unmounted_in_fstab
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (
@@ -37,6 +38,7 @@ ALREADY_EXISTS: Final = re.compile("config (file )?already (exists|initialized)"
 NO_SPACE: Final = re.compile(
     "no space left|not enough space|(quota|storage cap) exceeded|insufficient storage", re.IGNORECASE
 )
+REMOTE: Final = re.compile("(sftp|s3|rest|swift|b2|azure|gs|rclone):")
 LOCKED: Final = "repository is already locked"
 LOCK_WAIT_S: Final = 60  # how long to wait for another process to release its lock
 LOCK_POLL_S: Final = 5
@@ -85,6 +87,7 @@ class Restic:
     flags: Sequence[str] = ()
     warn: Callable[[str], None] = field(default=lambda _message: None)
     scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
+    check_room: Callable[[int], None] = field(default=lambda _file_bytes: None)  # stops an upload (see `room`)
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -108,8 +111,14 @@ class Restic:
         """The repository without the password that its URL may have."""
         return re.sub(r"(://[^/:@]*):[^/]*@", r"\1@", self.repository)
 
+    @property
+    def directory(self) -> Path | None:
+        """The repository's directory, or None if it is on a server."""
+        return None if REMOTE.match(self.repository) else Path(self.repository.removeprefix("local:")).absolute()
+
     def ensure_repository(self) -> bool:
         """Create the repository if it does not exist. Returns whether it was created."""
+        self._check_mounted()
         # Try `init` first. Opening the repository makes newer versions of restic retry for 15 minutes if an S3 bucket
         # does not exist.
         try:
@@ -120,6 +129,16 @@ class Restic:
                 return False
             raise
         return True
+
+    def _check_mounted(self) -> None:
+        """Raise BackupError if a new repository would be below an empty mount point."""
+        with suppress(OSError):  # restic reports a directory that cannot be read
+            if self.directory is None or (self.directory / "config").exists():
+                return
+            if point := unmounted_in_fstab(self.directory):
+                raise BackupError(
+                    f"the disk of {self.display_name} is not mounted at {point}: mount it, or remove it from {FSTAB}"
+                )
 
     def run(self, *arguments: str) -> bytes:
         """The output of a restic command. If the repository is locked, this removes stale locks and waits for others."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Final, Protocol
 
@@ -17,7 +17,6 @@ from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.recovery import VolumeError
 
 Start = pb.VolumesStart
-Commit = Callable[[], Awaitable[pb.VolumeEnd]]
 
 CHUNK: Final = 256 << 10  # bytes per frame
 
@@ -95,6 +94,30 @@ class _Call:
         return frame
 
 
+class Commit:
+    """Swaps an unpacked archive into place when it is called. Until then, its node may give it up to free space."""
+
+    def __init__(self, call: _Call, end: pb.StreamFrame) -> None:
+        self._call = call
+        self._end = end
+        self._answer = asyncio.ensure_future(call.receive("volume_end"))
+
+    async def check(self) -> None:
+        """Raise ApiError or VolumeError if the node has given the archive up."""
+        if self._answer.done():
+            await self._answer
+
+    async def __call__(self) -> pb.VolumeEnd:
+        await self._call.send(self._end)
+        result = (await self._answer).volume_end
+        await self._call.receive("exit")
+        return result
+
+    def close(self) -> None:
+        if not self._answer.cancel() and not self._answer.cancelled():
+            self._answer.exception()  # keeps asyncio from logging an error that nobody needed
+
+
 class Export:
     """The archives of some volumes. `live_reason` says why they are not a point-in-time copy; "" if they are."""
 
@@ -159,21 +182,14 @@ async def staged_import(
 ) -> AsyncIterator[Commit]:
     """Unpack an archive beside a volume. The volume changes only if the block calls the function that it gets.
 
-    With the archive's size in `spare_bytes`, the node refuses to replace data that its trash would have no space for.
+    The node uses only free space. With the archive's size in `spare_bytes`, it also leaves room for the replaced data
+    to stay in the trash.
 
     Raises ApiError, DataExistsError, VolumeError.
     """
     call, digest = _Call(client, node), hashlib.sha256()
 
-    async def send_end() -> None:
-        await call.send(pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
-
-    async def commit() -> pb.VolumeEnd:
-        await send_end()
-        result = (await call.receive("volume_end")).volume_end
-        await call.receive("exit")
-        return result
-
+    commit = None
     try:
         ready = await call.start(
             Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume], hold=True, spare_bytes=spare_bytes
@@ -185,9 +201,12 @@ async def staged_import(
             if not await call.send(pb.StreamFrame(stdin=chunk)):
                 await call.receive()  # raises the reason
             progress.advance(len(chunk))
+        end = pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest()))
         if ready.holds:
-            await send_end()
+            await call.send(end)
             await call.receive("volumes_ready")
-        yield commit
+        yield (commit := Commit(call, end))
     finally:
+        if commit is not None:
+            commit.close()
         call.stream.cancel()

@@ -5,8 +5,7 @@ are paused instead. All volumes of one export are frozen together, because a dat
 The copies are reflinks where the disk supports them, which takes no time and no space.
 
 Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
-That is the case on shared storage, and if the copy would fill the disk so far that pods are evicted or the trash is
-emptied.
+That is the case on shared storage, and if the copy does not fit into the free space (`room`).
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
+from node.volumes.room import Allowance, NoRoomError, Room
 from node.volumes.usage import tree_size
 
 # The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.
@@ -39,6 +38,7 @@ class Sources(NamedTuple):
 
     paths: list[Path]
     live_reason: str = ""
+    check: copies.Check = lambda: None  # call it while reading: it raises OSError if pods need the space of a copy
 
 
 def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
@@ -69,26 +69,39 @@ def captured(
     pod_cgroups: Mapping[str, Sequence[str]],
     notes: Path,
     limit_s: int,
-    keep_free: Callable[[Path], int],
+    room: Room,
 ) -> Iterator[Sources]:
     """Yield copies of the volumes, and delete them when the block ends.
 
-    `pod_cgroups` maps each volume's name to the cgroups of its pods. `keep_free` returns the bytes that the copies must
-    leave free on a directory's disk.
+    `pod_cgroups` maps each volume's name to the cgroups of its pods.
 
-    Raises ConfigError, OSError.
+    Raises ConfigError, NoRoomError, OSError.
     """
     originals = unused(volumes, notes).paths
     if any(map(shared.is_shared, volumes)):
         yield Sources(originals, "shared storage cannot be frozen")
         return
     with ExitStack() as cleanup:
-        paths = [cleanup.enter_context(staging.staged(provisioned.path_of(v), "backup", notes)) for v in volumes]
-        if reason := _lack_of_space(volumes, paths, keep_free):
-            yield Sources(originals, reason)
-            return
-        _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s)
-        yield Sources([_opened(volume, path) for volume, path in zip(volumes, paths, strict=True)])
+        try:
+            sources = cleanup.enter_context(_copied(volumes, pod_cgroups, notes, limit_s, room))
+        except NoRoomError as error:
+            sources = Sources(originals, str(error))
+        yield sources
+
+
+@contextmanager
+def _copied(
+    volumes: Sequence[PersistentVolume], pod_cgroups: Mapping[str, Sequence[str]], notes: Path, limit_s: int, room: Room
+) -> Iterator[Sources]:
+    originals = [provisioned.path_of(volume) for volume in volumes]
+    with room.writing([path.parent for path in originals]) as allowance, ExitStack() as cleanup:
+        paths = [cleanup.enter_context(staging.staged(path, "backup", notes)) for path in originals]
+        with allowance.enforced():
+            if reason := _lack_of_space(volumes, paths, room.keep_free):  # pods need not wait for a hopeless copy
+                raise NoRoomError(reason)
+            _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s, allowance)
+            opened = [_opened(volume, path) for volume, path in zip(volumes, paths, strict=True)]
+        yield Sources(opened, check=allowance.check)
 
 
 def _copy_frozen(
@@ -97,6 +110,7 @@ def _copy_frozen(
     pod_cgroups: Mapping[str, Sequence[str]],
     notes: Path,
     limit_s: int,
+    allowance: Allowance,
 ) -> None:
     with ExitStack() as locks:
         for volume in sorted(volumes, key=lambda volume: volume.name):
@@ -108,21 +122,21 @@ def _copy_frozen(
         # Pods first: a process that waits for a frozen file system cannot be paused.
         with freezing.frozen([*pods, *mount_points], notes, limit_s):
             for volume, path in zip(volumes, paths, strict=True):
-                _copy(volume, path)
+                _copy(volume, path, allowance)
 
 
 def _has_file_system(volume: PersistentVolume) -> bool:
     return provisioned.image_of(volume).exists() and not provisioned.is_block(volume)
 
 
-def _copy(volume: PersistentVolume, path: Path) -> None:
+def _copy(volume: PersistentVolume, path: Path, allowance: Allowance) -> None:
     image = provisioned.image_of(volume)
     if not image.exists():
         path.mkdir(mode=0o700)
-        copies.copy_directory(provisioned.path_of(volume), path)
+        copies.copy_directory(provisioned.path_of(volume), path, allowance.check)
         return
     with copies.flushed(diskimage.attach(image)):
-        run(*copies.COPY, str(image), str(staging.image_at(path)))
+        copies.copy_image(image, staging.image_at(path), allowance.check)
 
 
 def _opened(volume: PersistentVolume, path: Path) -> Path:

@@ -2,11 +2,12 @@
 
 No pod ever sees a partly restored volume, and a restore that fails changes nothing. The new volume is created like any
 other, so it gets this node's kind of size limit whatever kind it had before. The old data goes to the trash
-(`replaced`).
+(`replaced`). The new volume gets only free space (`room`), even if it is reserved.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,13 +20,55 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
+from node.volumes.room import Allowance, NoRoomError, Room
 from steersman._files import sync_directory
-from steersman_common.localvolumes import DIRECTORY, IMAGE, SIZE
+from steersman_common.localvolumes import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
 from steersman_common.volumearchives import BLOCK_FILE
 
 
 class DataExistsError(ConfigError):
     """The volume has data, and overwriting was not asked for."""
+
+
+class Target:
+    """The temporary volume that a restore fills. Its methods raise ConfigError and OSError."""
+
+    def __init__(self, volume: PersistentVolume, directory: Path, allowance: Allowance) -> None:
+        self.directory = directory
+        self.allowance = allowance
+        self._is_block, self._size = provisioned.is_block(volume), provisioned.size_of(volume)
+        self._is_reserved = volume.metadata.annotations.get(SIZE) == RESERVED
+        self._image = directory / BLOCK_FILE if self._is_block else staging.image_at(directory)
+
+    def check_room(self) -> None:
+        """Fail if the disk has no room for the volume, counting the space that it has not taken yet."""
+        pending = 0
+        if self._image.is_file() and self._is_reserved:
+            pending = diskimage.unallocated(self._image)
+        elif self.directory.is_mount():
+            pending = diskimage.unwritten(self._image, self.directory)
+        self.allowance.check(pending)
+
+    def seal(self) -> Path:
+        """Check and sync the unpacked data. Returns its image or directory."""
+        self.check_room()
+        with self.allowance.enforced():
+            run("sync", "--file-system", str(self.directory))
+            if self._is_block:
+                self._check_block_file()
+            elif self._image.exists():
+                kernel.unmount(self.directory)
+                self.directory.rmdir()
+            if self._is_reserved and self._image.exists():
+                diskimage.extend(self._image, self._size, formatted=not self._is_block)
+                self.allowance.reserve(self._image)
+        return self._image if self._image.exists() else self.directory
+
+    def _check_block_file(self) -> None:
+        if self._image.is_symlink() or not self._image.is_file():
+            raise ConfigError("the archive does not hold a block volume")
+        if (size := self._image.stat().st_size) >= self._size + diskimage.BLOCK:
+            raise ConfigError(f"the block volume has {size} bytes, which is more than the claim's size")
 
 
 class Restore:
@@ -71,36 +114,38 @@ class Restore:
             self._check_unused()
 
     @contextmanager
-    def directory(self, make_room: Callable[[], None]) -> Iterator[Path]:
-        """The empty directory to unpack the archive into. Raises ConfigError, OSError."""
+    def directory(self, room: Room, *, keeps_old_data: bool) -> Iterator[Target]:
+        """Yield the empty volume to unpack the archive into. Raises ConfigError, NoRoomError, OSError.
+
+        With `keeps_old_data`, the new data must leave room for the present data to stay in the trash.
+        """
         self._check()
-        make_room()  # after the check: a refused restore must not empty the trash
-        with staging.staged(self._path, "restore", self._notes) as path:
-            if provisioned.is_block(self._volume):
-                make_directory(path.parent, Path(path.anchor))
-                path.mkdir(mode=0o700)
-            elif shared.is_shared(self._volume):
-                path.mkdir(mode=0o700)
-            else:
-                provisioned.prepare(self._empty_volume_at(path), self._notes)
-            yield path
+        make_directory(self._path.parent, Path(self._path.anchor))
+        is_shared, is_replacing = shared.is_shared(self._volume), keeps_old_data and self._has_data()
+        try:
+            with (
+                room.writing([self._path.parent], expects_trash=is_shared or is_replacing) as allowance,
+                staging.staged(self._path, "restore", self._notes) as path,
+            ):
+                with allowance.enforced():
+                    if is_shared or provisioned.is_block(self._volume):
+                        path.mkdir(mode=0o700)
+                    else:
+                        provisioned.prepare(self._empty_volume_at(path), self._notes, keep_free=lambda _: sys.maxsize)
+                yield Target(self._volume, path, allowance)
+        except NoRoomError as error:
+            if not is_replacing:
+                raise
+            raise NoRoomError(
+                f"{error}. The disk must hold the restored data beside the current data, which goes to the trash. "
+                "To use another node's disk, restore into a new claim with --into and --to"
+            ) from None
 
     def _empty_volume_at(self, path: Path) -> PersistentVolume:
         volume = self._volume
-        annotations = {key: value for key, value in volume.metadata.annotations.items() if key == SIZE}
+        annotations = {SIZE: WATCHED} if volume.metadata.annotations.get(SIZE) == WATCHED else {}  # `Target` reserves
         metadata = replace(volume.metadata, name=path.name, annotations=annotations)
         return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
-
-    def seal(self, directory: Path) -> Path:
-        """Check and sync the unpacked data. Returns its image or directory. Raises ConfigError, OSError."""
-        run("sync", "--file-system", str(directory))
-        new_image = directory / BLOCK_FILE if provisioned.is_block(self._volume) else staging.image_at(directory)
-        if provisioned.is_block(self._volume):
-            self._check_block_file(new_image)
-        elif new_image.exists():
-            kernel.unmount(directory)
-            directory.rmdir()
-        return new_image if new_image.exists() else directory
 
     def commit(self, sealed: Path) -> str:
         """Replace the volume's data with the sealed data, and return its layout. Raises ConfigError, OSError."""
@@ -123,9 +168,3 @@ class Restore:
                 inventory.describe(replace(self._volume, metadata=replace(self._volume.metadata, uid="")), self._notes)
             sync_directory(self._path.parent)
             return IMAGE if image.exists() else DIRECTORY
-
-    def _check_block_file(self, file: Path) -> None:
-        if file.is_symlink() or not file.is_file():
-            raise ConfigError("the archive does not hold a block volume")
-        if file.stat().st_size >= provisioned.size_of(self._volume) + diskimage.BLOCK:
-            raise ConfigError(f"the block volume has {file.stat().st_size} bytes, which is more than the claim's size")

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import shutil
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Any, Final, Protocol, TypeVar
@@ -23,15 +23,15 @@ from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, inventory, provisioned
+from node.volumes.copies import Check
+from node.volumes.room import Room
 from node.volumes.transfer import export
-from node.volumes.transfer.restore import DataExistsError, Restore
+from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_common.localvolumes import RESERVED, SIZE, is_local
+from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_names
-from steersman_common.shell import shell_command
-from steersman_common.trash import PERIOD
 
 T = TypeVar("T")
 Frame = pb.StreamFrame
@@ -50,34 +50,47 @@ class Peer(Protocol):
 
 
 class _BlockingPeer:
-    """A peer for use in a thread. Its methods raise ConnectionError when the stream is closed."""
+    """A peer for use in a thread. Its methods raise ConnectionError when the stream is closed.
+
+    While they wait for the client, they call `check`, and pass its errors on.
+    """
 
     def __init__(self, peer: Peer) -> None:
         self._peer = peer
         self._loop = asyncio.get_running_loop()
         self.closed = False
+        self.sending: Future[None] | None = None  # cancelling it would end the call without its error message
 
-    def send(self, frame: Frame) -> None:
-        self.wait(lambda: self._peer.send(frame))
+    def send(self, frame: Frame, check: Check = lambda: None) -> None:
+        self.sending = self._start(lambda: self._peer.send(frame))
+        self._wait(self.sending, check)
 
-    def receive(self) -> Frame:
-        return self.wait(self._peer.receive)
+    def receive(self, check: Check) -> Frame:
+        receiving = self._start(self._peer.receive)
+        try:
+            return self._wait(receiving, check)
+        finally:
+            receiving.cancel()
 
-    def wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Run a coroutine in the event loop, and cancel it if the stream closes."""
-        if not self.closed:
-            future = asyncio.run_coroutine_threadsafe(call(), self._loop)
-            while not self.closed and not self._peer.gone.is_set():
-                with suppress(TimeoutError):
-                    return future.result(POLL_S)
-            future.cancel()
+    def _start(self, call: Callable[[], Coroutine[Any, Any, T]]) -> Future[T]:
+        if self.closed:
+            raise ConnectionError("the client is gone")
+        return asyncio.run_coroutine_threadsafe(call(), self._loop)
+
+    def _wait(self, future: Future[T], check: Check) -> T:
+        while not self.closed and not self._peer.gone.is_set():
+            with suppress(TimeoutError):
+                return future.result(POLL_S)
+            check()
+        future.cancel()
         raise ConnectionError("the client is gone")
 
 
 class VolumeStreams:
     """The volume transfers of one node. `notes` is the directory of the agent's volume records (see `provisioned`)."""
 
-    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str, trash: Trash) -> None:
+    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str, trash: Trash, room: Room) -> None:
+        self._room = room
         self._assignments = assignments
         self._notes = notes
         self._cgroup_parent = cgroup_parent
@@ -101,6 +114,8 @@ class VolumeStreams:
             last = Frame(refused=Frame.Refused(code=500, reason="InternalError", message=str(error)))
         finally:
             blocking_peer.closed = True
+        if blocking_peer.sending is not None and not blocking_peer.sending.done():
+            await asyncio.wrap_future(blocking_peer.sending)
         await peer.send(last)
 
     def _transfer(self, start: pb.VolumesStart, peer: _BlockingPeer) -> None:
@@ -147,7 +162,7 @@ class VolumeStreams:
                 volume.name: [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
                 for volume in volumes
             }
-            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds, self._trash.keep_free)
+            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds, self._room)
         with opened as sources:
             peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason)))
             for volume, path in zip(volumes, sources.paths, strict=True):
@@ -157,7 +172,8 @@ class VolumeStreams:
                 ) as chunks:
                     for chunk in chunks:
                         digest.update(chunk)
-                        peer.send(Frame(stdout=chunk))
+                        sources.check()
+                        peer.send(Frame(stdout=chunk), sources.check)
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
     def _check_owner(self, volume: PersistentVolume) -> None:
@@ -170,41 +186,21 @@ class VolumeStreams:
         if volume.name not in assigned and str(path) in self._trash.paths():
             raise ConfigError(f"{path} has the data of a volume in the trash: choose another node")
 
-    def _check_room_for_both(self, volume: PersistentVolume, size: int) -> None:
-        """Raise ConfigError if new data of this size would leave the trash no space for the old data."""
-        if volume.metadata.annotations.get(SIZE) == RESERVED:
-            size = provisioned.size_of(volume)
-        directory = provisioned.path_of(volume).parent
-        if (missing := size + self._trash.keep_free(directory) - shutil.disk_usage(directory).free) > 0:
-            command = shell_command("steer annotate pv {} {}=0 --overwrite", volume.name, PERIOD)
-            raise ConfigError(
-                f"the disk of {directory} needs {(missing >> 20) + 1} MiB more to keep the current data in the trash. "
-                f"Free that space, or let the restore erase the current data: run `{command}`, repeat the restore, "
-                "and remove that annotation"
-            )
-
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
         overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold
         self._check_owner(volume)
-        if start.spare_bytes and provisioned.has_data(volume, self._notes):
-            self._check_room_for_both(volume, start.spare_bytes)
+        keeps_old_data = bool(start.spare_bytes) or not hold  # clients before 0.5 set neither
         is_assigned = volume.name in self._assignments.volumes
         restore = Restore(
             volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite, is_assigned=is_assigned
         )
-        with restore.directory(lambda: peer.wait(lambda: self._trash.make_room(volume))) as directory:
+        with restore.directory(self._room, keeps_old_data=keeps_old_data) as target:
             peer.send(Frame(volumes_ready=pb.VolumesReady(holds=hold)))
-            digest = hashlib.sha256()
-            with archives.unpacking(directory, block=provisioned.is_block(volume)) as write:
-                while (frame := peer.receive()).WhichOneof("frame") == "stdin":
-                    digest.update(frame.stdin)
-                    write(frame.stdin)
-                if frame.volume_end.sha256 != digest.hexdigest():
-                    raise ConfigError("the archive is incomplete or damaged, so the volume was not changed")
-            sealed = restore.seal(directory)
+            _unpack(peer, target, block=provisioned.is_block(volume))
+            sealed = target.seal()
             if hold:
                 peer.send(Frame(volumes_ready=pb.VolumesReady()))
-                if not peer.receive().HasField("volume_end"):
+                if not peer.receive(target.allowance.check).HasField("volume_end"):
                     raise ConfigError("the import was cancelled, so the volume was not changed")
             self._check_owner(volume)
             try:
@@ -212,6 +208,18 @@ class VolumeStreams:
             finally:
                 self._trash.collect_replaced()
         peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))
+
+
+def _unpack(peer: _BlockingPeer, target: Target, *, block: bool) -> None:
+    digest = hashlib.sha256()
+    target.check_room()
+    with target.allowance.enforced(), archives.unpacking(target.directory, block=block) as write:
+        while (frame := peer.receive(target.check_room)).WhichOneof("frame") == "stdin":
+            digest.update(frame.stdin)
+            write(frame.stdin)
+            target.check_room()
+        if frame.volume_end.sha256 != digest.hexdigest():
+            raise ConfigError("the archive is incomplete or damaged, so the volume was not changed")
 
 
 def _decode(document: bytes) -> PersistentVolume:

@@ -12,11 +12,12 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage
+from node.volumes import clones, diskimage
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER
+from tests.integration.volumes.transfers import room_without_trash
 
 MIB = 1 << 20
 
@@ -43,6 +44,9 @@ class Disk:
         annotations = {PROVISIONED_BY: PROVISIONER, COPY_OF: str(original)}
         spec = {"local": {"path": str(original.with_name(name))}, "capacity": {"storage": size}}
         return PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
+
+    def clone(self, volume: PersistentVolume, *others: PersistentVolume) -> None:
+        clones.create(volume, self.notes, room_without_trash(self.notes), others)
 
 
 @pytest.fixture

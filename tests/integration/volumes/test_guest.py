@@ -62,7 +62,7 @@ def test_a_copy_has_a_quota_of_its_own_and_outlives_the_original(disk: Disk) -> 
     use = disk.use("16Mi")
     place = disk.plugin.set_up(use)
     (place / "row").write_text("kept")
-    provisioned.copy(disk.copy_of(place, "pvc-2", "32Mi"), disk.notes)
+    disk.clone(disk.copy_of(place, "pvc-2", "32Mi"))
     copy = place.with_name("pvc-2")
     assert (copy / "row").read_text() == "kept"
     assert 30 <= fits(copy / "rows") <= 32

@@ -81,7 +81,7 @@ def test_shared_storage_reports_missing_data_only_when_it_is_mounted_and_empty(d
 def test_a_clone_whose_data_is_lost_is_not_cloned_again(disk: Disk) -> None:
     copy = disk.copy_of(disk.plugin.set_up(disk.use("16Mi")), "pvc-2", "16Mi")
     copy.metadata.annotations[local.LAYOUT] = local.IMAGE
-    provisioned.copy(copy, disk.notes)
+    disk.clone(copy)
     assert health.observe(copy, disk.notes).problem == local.DATA_MISSING
 
 

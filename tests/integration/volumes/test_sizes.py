@@ -110,7 +110,7 @@ def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name:
     write_atomically(place / "row", "committed", durable=True)
     if name == "clone":
         volume = disk.copy_of(place, name, "16Mi")
-        provisioned.copy(volume, disk.notes)
+        disk.clone(volume)
     run("cp", str(host), str(after_cut))
     mounts.unmount(place)
     mounts.unmount(volumes)
@@ -149,7 +149,7 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
     try:
         wait_until(lambda: rows.exists() and rows.stat().st_size, "the writer has begun")
         copy = disk.copy_of(place, "pvc-2", "32Mi")
-        provisioned.copy(copy, disk.notes)
+        disk.clone(copy)
         assert writer.poll() is None
         before = rows.stat().st_size
         wait_until(lambda: rows.stat().st_size > before, "the writer goes on")
@@ -164,7 +164,7 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
     assert free(found) >= 16 * MIB, "it is as large as it was asked for"
 
     (found / "rows").write_text("changed")
-    provisioned.copy(copy, disk.notes)
+    disk.clone(copy)
     assert (found / "rows").read_text() == "changed", "it is copied once"
     assert rows.read_text() != "changed"
 

@@ -184,7 +184,7 @@ def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: TransferHost, 
             wait_until(table.exists)
             volumes = [PersistentVolume.from_dict(document) for document in documents]
             with export.captured(
-                volumes, {volume.name: [group] for volume in volumes}, host.notes, 0, lambda _: 0
+                volumes, {volume.name: [group] for volume in volumes}, host.notes, 0, host.room
             ) as sources:
                 logged, stored = ((path / "rows").stat().st_size for path in sources.paths)
             assert logged - stored in (0, 1)

@@ -2,120 +2,28 @@
 
 from __future__ import annotations
 
-import asyncio
-import json
 from collections.abc import AsyncIterator
-from contextlib import suppress
-from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
 from node.host import mounts
-from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, health, provisioned, shared, staging, trashfiles
-from node.volumes.transfer.streams import VolumeStreams
-from node.volumes.trash import Trash
-from steersman.clock import ManualClock
-from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
+from node.volumes import health, provisioned, staging, trashfiles
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
-from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
-from tests.integration.volumes.transfers import Peer, Start, TransferHost
+from tests.integration.volumes.conftest import MIB, Disk
+from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until
 
 LAYOUTS = ("directory", "image", "block", "shared")
-THRESHOLD = 10 * MIB  # for evictions; the trash keeps another 16 MiB free
-
-
-class Host:
-    """A node with a disk of 100 MiB, and a control plane that answers while it is `connected`."""
-
-    def __init__(self, disk: Disk) -> None:
-        self.parent, self.notes = small_disk(disk, 100), disk.notes
-        self.trashed: dict[str, TrashedVolume] = {}
-        self.volumes: dict[str, PersistentVolume] = {}
-        self.connected, self.events, self.clock = True, Mock(), ManualClock()
-        self.least_inodes = 0
-        self.trash = Trash(
-            self.trashed,
-            self.volumes,
-            {},
-            self.notes,
-            lambda _: (THRESHOLD, self.least_inodes),
-            self.receive,
-            self.events,
-            in_thread,
-            self.clock,
-            self.sleep,
-        )
-
-    async def sleep(self, seconds: float) -> None:
-        self.clock.advance(seconds / 50)
-        await asyncio.sleep(seconds / 100)
-
-    def receive(self, message: node_pb2.AgentMessage) -> None:
-        if (
-            self.connected
-            and (trashed := self.trashed.pop(message.trash_erasure.name, None))
-            and not message.trash_erasure.erased
-        ):
-            self.trashed[trashed.name] = replace(trashed, metadata=replace(trashed.metadata, deletion_timestamp="now"))
-
-    def volume(self, name: str, layout: str, size: str = "16Mi") -> PersistentVolume:
-        annotations = {
-            local.PROVISIONED_BY: local.PROVISIONER,
-            local.SIZE: local.WATCHED if layout == "directory" else local.RESERVED,
-        }
-        spec = {
-            "hostPath" if layout == "shared" else "local": {"path": str(self.parent / name)},
-            "capacity": {"storage": size},
-            "persistentVolumeReclaimPolicy": "Delete",
-            "volumeMode": "Block" if layout == "block" else "Filesystem",
-        }
-        return PersistentVolume.from_dict(
-            {"metadata": {"name": name, "uid": name, "annotations": annotations}, "spec": spec}
-        )
-
-    def file_in(self, volume: PersistentVolume) -> Path:
-        if shared.is_shared(volume):
-            return shared.prepare(volume, provisioned.path_of(volume)) / "rows"
-        place = provisioned.prepare(volume, self.notes)
-        return place if provisioned.is_block(volume) else place / "rows"
-
-    def deleted(self, name: str, layout: str = "directory", namespace: str = "", mebibytes: int = 10) -> TrashedVolume:
-        """A volume with data. The order of the names is the order of deletion."""
-        volume = self.volume(name, layout)
-        self.file_in(volume).write_bytes(b"x" * mebibytes * MIB)
-        volume.metadata.annotations[local.LAYOUT] = health.observe(volume, self.notes).layout
-        metadata = {"name": name, "uid": name, "creationTimestamp": name, "finalizers": [local.FINALIZER]}
-        return TrashedVolume.from_dict(
-            {"metadata": metadata, "spec": {"volumeUID": name, "namespace": namespace, "volume": volume.to_dict()}}
-        )
-
-    def leave_free(self, mebibytes: int) -> None:
-        (self.parent / "other").write_bytes(b"x" * (free(self.parent) - mebibytes * MIB))
-
-    def names(self) -> list[str]:
-        return sorted(path.name for path in self.parent.glob("pvc-*"))
-
-    def reasons(self) -> list[str]:
-        return [call.args[0] for call in self.events.node.call_args_list]
 
 
 @pytest.fixture
 async def host(disk: Disk) -> AsyncIterator[Host]:
-    host = Host(disk)
-    task = asyncio.create_task(host.trash.run())
-    yield host
-    task.cancel()
-    with suppress(asyncio.CancelledError):
-        await task
-    for image in host.parent.glob("*.img"):
-        diskimage.detach(image)
+    async with Host(disk).running() as host:
+        yield host
 
 
 def restored(trashed: TrashedVolume) -> PersistentVolume:
@@ -202,59 +110,6 @@ async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> N
     assert host.names() == ["pvc-2"]
 
 
-@pytest.mark.parametrize(
-    ("size", "has_data", "refusal"),
-    [("72Mi", False, ""), ("1Gi", False, "MiB more"), ("72Mi", True, "already has data")],
-)
-async def test_a_restore_or_move_gets_space_unless_it_would_fail_anyway(
-    host: Host, tmp_path: Path, size: str, has_data: bool, refusal: str
-) -> None:
-    transfers = TransferHost(tmp_path / "source")
-    source = transfers.document(1, watched=True)
-    (transfers.mount(source) / "rows").write_text("kept")
-    archive = await transfers.export(source)
-    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
-    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2")}
-    target = host.volume(source["metadata"]["name"], "image", size)
-    if has_data:
-        provisioned.path_of(target).mkdir()
-    answer = await transfers.restore(target.to_dict(), archive)
-    if refusal:
-        assert refusal in answer
-        assert list(host.trashed) == ["pvc-1", "pvc-2"]
-    else:
-        assert answer == ""
-        assert host.file_in(target).read_text() == "kept"
-
-
-def clone_of_40_mebibytes(host: Host) -> PersistentVolume:
-    host.file_in(host.volume("original", "block", "40Mi")).write_bytes(b"x" * 40 * MIB)
-    clone = host.volume("clone", "block", "40Mi")
-    clone.metadata.annotations[local.COPY_OF] = str(host.parent / "original")
-    return clone
-
-
-async def test_a_clone_gets_space_at_the_first_attempt(host: Host) -> None:
-    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2", "pvc-3")}
-    host.volumes["clone"], failed = clone_of_40_mebibytes(host), Mock()
-    volumes = provisioned.ProvisionedVolumes(
-        host.volumes, host.notes, Mock(), in_thread, asyncio.sleep, failed, host.trash.make_room
-    )
-    volumes.wake()
-    copying = asyncio.create_task(volumes.copy())
-    await until(lambda: volumes.names() or failed.called, "the attempt ends")
-    copying.cancel()
-    failed.assert_not_called()
-
-
-async def test_a_clone_that_does_not_fit_gives_its_space_back(host: Host) -> None:
-    clone = clone_of_40_mebibytes(host)
-    host.leave_free(30)
-    with pytest.raises(OSError, match="No space left"):
-        provisioned.copy(clone, host.notes)
-    assert free(host.parent) > 29 * MIB
-
-
 async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     trashed = host.deleted("pvc-1")
     with monkeypatch.context() as patch:
@@ -285,21 +140,6 @@ async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: H
     assert host.trash.can_free(device, False, MIB), "no pod is evicted because of the trash"
     (host.parent / "more").write_bytes(b"x" * 10 * MIB)
     await until(lambda: not host.names(), "running pods get the space")
-
-
-async def test_a_backup_or_restore_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_path: Path) -> None:
-    transfers = TransferHost(tmp_path)
-    transfers.parent, transfers.notes = host.parent, host.notes
-    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
-    source = transfers.document(1, watched=True)
-    (transfers.mount(source) / "rows").write_bytes(b"x" * 10 * MIB)
-    host.leave_free(30)
-    ready, *_ = await transfers.call(Start.EXPORT, source)
-    assert "can spare" in ready.volumes_ready.live_reason
-    peer = Peer([])
-    start = Start(mode="IMPORT_OVERWRITE", volumes=[json.dumps(source).encode()], spare_bytes=10 * MIB)
-    await transfers.streams.serve(start, peer)
-    assert "to keep the current data in the trash" in peer.sent[-1].refused.message
 
 
 async def test_data_that_two_volumes_have_is_erased_only_with_the_last(host: Host) -> None:

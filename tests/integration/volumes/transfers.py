@@ -7,16 +7,22 @@ import hashlib
 import json
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned
+from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
+from steersman.clock import ManualClock
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart
+
+
+def room_without_trash(notes: Path) -> Room:
+    return Room(lambda _: (0, 0), {}, notes, ManualClock())
 
 
 class Peer:
@@ -33,9 +39,8 @@ class Peer:
 class TransferHost:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
-        self.streams = VolumeStreams(
-            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), paths=set, keep_free=lambda _: 0)
-        )
+        self.room = room_without_trash(self.notes)
+        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", Mock(paths=set), self.room)
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
         name = f"pvc-{number:08d}-0000-0000-0000-000000000000"

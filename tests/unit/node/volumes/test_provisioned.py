@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,6 +14,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, quota
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
+from node.volumes.provisioner import ProvisionedVolumes
+from node.volumes.room import Room
+from steersman.clock import ManualClock
 from steersman_common.localvolumes import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
 
 
@@ -76,8 +79,14 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
     def report(volume: PersistentVolume, why: str) -> None:
         failed.put_nowait((volume.name, why))
 
-    made = provisioned.ProvisionedVolumes(
-        volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, report, AsyncMock()
+    made = ProvisionedVolumes(
+        volumes,
+        notes,
+        changed.set,
+        asyncio.to_thread,
+        asyncio.sleep,
+        report,
+        Room(lambda _: (0, 0), {}, notes, ManualClock()),
     )
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())
@@ -94,15 +103,15 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
 async def test_a_new_volume_is_reported_while_another_one_is_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(provisioned, "to_delete", lambda one: one.name == "pvc-1")
+    monkeypatch.setattr("node.volumes.provisioner.to_delete", lambda one: one.name == "pvc-1")
     volumes, reported, deleting = {"pvc-1": made_for_a_claim(tmp_path / "pvc-1")}, list[list[str]](), asyncio.Event()
 
     async def hangs(*_: object) -> None:
         deleting.set()
         await asyncio.Event().wait()
 
-    made = provisioned.ProvisionedVolumes(
-        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, AsyncMock()
+    made = ProvisionedVolumes(
+        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, Mock()
     )
     running = asyncio.create_task(made.run())
     made.wake()

@@ -1,0 +1,29 @@
+"""Compares a disk's free space with what Steersman's own writes must leave free. `node.volumes.room` sets that level."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import NamedTuple
+
+
+class Space(NamedTuple):
+    """An amount of disk space, in bytes, and of inodes."""
+
+    size: int
+    inodes: int
+
+
+def mebibytes(size: int) -> int:
+    """Convert bytes, rounding up."""
+    return -(-size >> 20)
+
+
+def shortage(directory: Path, floor: Space, pending: int = 0) -> str:
+    """Say what a disk lacks once `pending` more bytes are written, or return "" if `floor` stays free. Raises OSError."""
+    disk = os.statvfs(directory)
+    if disk.f_bavail * disk.f_frsize - pending < floor.size:
+        return f"not enough free space on the disk of {directory}, where {mebibytes(floor.size)} MiB must stay free"
+    if disk.f_files and disk.f_favail < floor.inodes:  # Btrfs has no limit, and reports 0
+        return f"not enough free inodes on the disk of {directory}, where {floor.inodes} must stay free"
+    return ""

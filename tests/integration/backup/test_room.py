@@ -1,0 +1,46 @@
+"""A repository in a local directory neither fills a disk that has trash nor starts below an empty mount point."""
+
+from __future__ import annotations
+
+import json
+import random
+from pathlib import Path
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from steersman_cli.backup import catalog, room
+from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
+from steersman_common import mountpoints
+from tests.support.restic import create_repository
+
+MIB = 1 << 20
+
+
+@pytest.fixture(autouse=True)
+def _password(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", "secret")
+
+
+async def test_an_upload_stops_above_the_floor_of_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    create_repository(tmp_path / "repository", "secret")
+    floor = {"bytes": 100 * MIB, "inodes": 0, "advice": "This disk's trash has pvc-1"}
+    monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[Mock(node="node-1")]))
+    monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(200, json.dumps(floor))))
+    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_bavail=102, f_frsize=MIB, f_files=0))
+    restic = await room.guarded(Mock(), Restic(str(tmp_path / "repository"), None, ("--no-cache",)))
+    manifest = catalog.Manifest("1", "prod", "", "0")
+    with (
+        pytest.raises(NoSpaceError, match=r"node-1 keeps its trash there.*pvc-1"),
+        catalog.writing(restic, manifest, "volume.tar", Mock()) as writer,
+    ):
+        writer.write(random.Random(1).randbytes(3 * MIB))
+    assert restic.snapshots(catalog.TAG) == []
+
+
+def test_no_repository_is_created_below_an_empty_mount_point(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (fstab := tmp_path / "fstab").write_text(f"/dev/sdb {tmp_path}/usb ext4 noauto 0 2\n")
+    monkeypatch.setattr(mountpoints, "FSTAB", fstab)
+    with pytest.raises(BackupError, match="is not mounted"):
+        Restic(str(tmp_path / "usb/backups")).ensure_repository()
+    assert not (tmp_path / "usb").exists()
