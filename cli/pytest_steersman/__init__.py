@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import AbstractContextManager, ExitStack
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -109,7 +110,8 @@ def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
     if lab := config.getoption("steersman_lab"):
         return testing.existing_cluster(name=lab, manifests=manifests)
     if kubeconfig := config.getoption("steersman_kubeconfig"):
-        return testing.existing_cluster(config.invocation_params.dir / kubeconfig, manifests=manifests)
+        path = config.invocation_params.dir / Path(kubeconfig).expanduser()  # shells leave a ~ after = alone
+        return testing.existing_cluster(path, manifests=manifests)
     nodes = str(config.getini("steersman_nodes"))
     if not nodes.isdecimal():
         raise ValueError(f"steersman_nodes must be a number, not {nodes!r}")

@@ -15,8 +15,10 @@ from control.testcluster import setup, states
 from control.testcluster.nodes import Nodes
 from steersman._testing.protocol import Settings
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.errors import ApiError
 
 POLL_S: Final = 0.002
+RESTART_TIMEOUT_S: Final = 60.0
 MAX_WARNINGS: Final = 1000  # different warnings that are kept until a test takes them
 
 
@@ -82,7 +84,11 @@ class Cluster:
         async with self._member.controllers_paused():
             await states.restore(store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
             self._clean_revision = store.revision
-        await _wait_until(lambda: self._member.controllers_started)
+        try:
+            async with asyncio.timeout(RESTART_TIMEOUT_S):
+                await _wait_until(lambda: self._member.controllers_started)
+        except TimeoutError:
+            raise ApiError("Timeout", "the controllers did not start after the reset: see member.log") from None
 
     def _record_warning(self, request: str, text: str) -> None:
         if len(self._warnings) < MAX_WARNINGS:

@@ -923,8 +923,6 @@ steersman.testing.ApiError: steersman.errors.ApiError
 steersman.testing.AsyncClient: steersman.client.AsyncClient
 steersman.testing.BEGINS: value
 steersman.testing.Client: steersman.sync.Client
-steersman.testing.Cluster: steersman._testing.cluster.Cluster
-steersman.testing.NotSimulatedError: steersman._testing.cluster.NotSimulatedError
 steersman.testing.Cluster: 'class (kubeconfig, process, cleanups)'
 steersman.testing.Cluster.client: value
 steersman.testing.Cluster.env: property
@@ -939,13 +937,10 @@ steersman.testing.SimulatedCluster.kill_nodes: (*names)
 steersman.testing.SimulatedCluster.pause: (seconds)
 steersman.testing.SimulatedCluster.settle: ()
 steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
-steersman.testing.existing_cluster: steersman._testing.cluster.existing_cluster
-steersman.testing.local_cluster: steersman._testing.cluster.local_cluster
 steersman.testing.existing_cluster: '(path=None, name='''', *, manifests=())'
 steersman.testing.local_cluster: '(*, nodes=1, manifests=(), system_pod=False)'
 steersman.testing.read_frame: steersman.frames.read_frame
 steersman.testing.renamed_names: steersman.deprecation.renamed_names
-steersman.testing.servers: steersman._testing.process.servers
 steersman.testing.simulated_cluster: '(*, nodes=3, policies=(), controllers=())'
 steersman.testing.write_frame: steersman.frames.write_frame
 steersman.texts: module

@@ -47,6 +47,8 @@ def _files(path: Path) -> list[Path]:
     if not path.is_dir():
         return [path]
     files = sorted(file for file in path.iterdir() if file.suffix in SUFFIXES)
+    if any(file.stem == "kustomization" for file in files):  # its patches are no complete objects
+        raise ValueError(f"{path} is a kustomization: name its files, or a file with the output of `kubectl kustomize`")
     if not files:
         raise ValueError(f"{path} has no manifests: their names must end with {', '.join(SUFFIXES)}")
     return files

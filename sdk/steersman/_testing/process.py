@@ -6,6 +6,7 @@ import os
 import selectors
 import signal
 import subprocess
+import sys
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -38,6 +39,8 @@ class ClusterProcess:
     """A child process in a session of its own, so that Ctrl-C leaves it running for the teardown of fixtures."""
 
     def __init__(self, settings: Settings) -> None:
+        if os.name == "nt":
+            raise RuntimeError("a test cluster cannot run on Windows: use WSL 2, or the kubeconfig of another cluster")
         command = servers().command("test-cluster", msgspec.json.encode(settings).decode(), str(os.getpid()))
         self.log = Path(settings.directory) / "member.log"
         self._lock = threading.Lock()
@@ -87,8 +90,9 @@ class ClusterProcess:
 
     def kill(self) -> None:
         """Kill the process and its children, and wait for it."""
-        with suppress(ProcessLookupError, PermissionError):  # macOS refuses to signal a group of zombies
-            os.killpg(self._process.pid, signal.SIGKILL)  # the ID cannot be reused before the wait below
+        if sys.platform != "win32":  # for type checkers: the constructor refuses Windows
+            with suppress(ProcessLookupError, PermissionError):  # macOS refuses to signal a group of zombies
+                os.killpg(self._process.pid, signal.SIGKILL)  # the ID cannot be reused before the wait below
         self._process.communicate()
 
     def _failure(self, what: str) -> RuntimeError:

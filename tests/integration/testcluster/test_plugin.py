@@ -117,5 +117,11 @@ def test_the_client_alone_says_what_to_install(tmp_path: Path):
     assert "only the client is installed: run `pip install .`" in run_pytest(tmp_path, tests)
 
 
+def test_a_tilde_in_the_kubeconfigs_path_is_the_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    output = run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=~/missing", "-x")
+    assert f"the kubeconfig {tmp_path}/home/missing does not exist" in output
+
+
 def test_an_empty_option_does_not_select_simulated_pods(tmp_path: Path):
     assert "--steersman-kubeconfig must not be empty" in run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=")
