@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from control.ca.identity import MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES
+from steersman._privatekeys import in_sec1_form
 from steersman._validity import Validity
 from steersman._wallclock import MAX_SKEW
 from steersman.clock import Clock
@@ -123,7 +124,7 @@ class CertificateAuthority:
         if name.startswith((MEMBER_PREFIX, NODE_PREFIX)):
             raise CertificateError(f"{name!r} is reserved for members and nodes: choose another user name")
         key = ec.generate_private_key(ec.SECP256R1())
-        return CertificatePair(self._sign(key.public_key(), name, groups, life), _key_pem(key))
+        return CertificatePair(self._sign(key.public_key(), name, groups, life), in_sec1_form(_key_pem(key)))
 
     def sign_node(self, csr_pem: bytes, node: str) -> bytes:
         """Issue a node certificate for the key in a PKCS#10 request. The rest of the request is ignored.

@@ -16,6 +16,7 @@ import yaml
 
 from steersman import goyaml
 from steersman._files import write_atomically
+from steersman._privatekeys import in_sec1_form
 from steersman.config import ClusterConfig, ConfigError
 from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
 from steersman.texts import read_text
@@ -40,14 +41,14 @@ def server_of(cluster: ClusterConfig) -> str:
 
 def document(cluster: ClusterConfig, server: str = "") -> Document:
     """The kubeconfig of one cluster. Raises ConfigError when a certificate cannot be read."""
-    endpoint = {"server": server or server_of(cluster), "certificate-authority-data": _data(cluster.ca)}
+    endpoint = {"server": server or server_of(cluster), "certificate-authority-data": _base64(_read(cluster.ca))}
     if cluster.login is not None:
         if cluster.login.server_name:
             endpoint["tls-server-name"] = cluster.login.server_name
         return _assembled(cluster.name, cluster.name, endpoint, cluster.name, cluster.login.user, cluster.namespace)
     if cluster.certificate is None or cluster.key is None:
         raise ConfigError(f"cluster {cluster.name} has no credentials")
-    credentials = {"client-certificate-data": _data(cluster.certificate), "client-key-data": _data(cluster.key)}
+    credentials = _credentials(_read(cluster.certificate), _read(cluster.key))
     user = f"{cluster.name}-{cluster.certificate.stem}"
     return _assembled(cluster.name, cluster.name, endpoint, user, credentials, cluster.namespace)
 
@@ -56,10 +57,7 @@ def for_user(
     cluster: str, user: str, issued: cluster_pb2.AddUserResponse, server: str, namespace: str = "default"
 ) -> Document:
     """The kubeconfig for a certificate that the cluster has just issued. Its context is named USER@CLUSTER."""
-    credentials = {
-        "client-certificate-data": _base64(issued.certificate_pem),
-        "client-key-data": _base64(issued.key_pem),
-    }
+    credentials = _credentials(issued.certificate_pem, issued.key_pem)
     endpoint = {"server": server, "certificate-authority-data": _base64(issued.ca_pem)}
     return _assembled(f"{user}@{cluster}", cluster, endpoint, f"{cluster}-{user}", credentials, namespace)
 
@@ -85,9 +83,13 @@ def _base64(content: bytes) -> str:
     return base64.b64encode(content).decode()
 
 
-def _data(path: Path) -> str:
+def _credentials(certificate: bytes, key: bytes) -> Document:
+    return {"client-certificate-data": _base64(certificate), "client-key-data": _base64(in_sec1_form(key))}
+
+
+def _read(path: Path) -> bytes:
     try:
-        return _base64(path.read_bytes())
+        return path.read_bytes()
     except OSError as error:
         raise ConfigError(f"cannot read {path}: {error.strerror}") from None
 

@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from steersman import config, kubeconfig
 from steersman.config import ClusterConfig, ConfigError
@@ -33,6 +35,26 @@ def test_it_holds_all_that_a_client_needs(cluster: ClusterConfig) -> None:
     assert [base64.b64decode(data).decode().split()[0] for data in held] == ["ca.crt", "admin.crt", "admin.key"]
     context = next(entry for entry in made["contexts"] if entry["name"] == made["current-context"])
     assert context["context"] == {"cluster": "lab", "user": "lab-admin"}
+
+
+def _embedded_key(cluster: ClusterConfig, pem: bytes) -> bytes:
+    cluster.key.write_bytes(pem)
+    return base64.b64decode(kubeconfig.document(cluster)["users"][0]["user"]["client-key-data"])
+
+
+@pytest.mark.parametrize("secret", [1, 2**200, 2**255])
+@pytest.mark.parametrize("line_end", [b"\n", b"\r\n"])
+def test_the_key_has_the_form_that_java_clients_read(cluster: ClusterConfig, secret: int, line_end: bytes) -> None:
+    key = ec.derive_private_key(secret, ec.SECP256R1())
+    pkcs8 = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).replace(b"\n", line_end)
+    assert _embedded_key(cluster, pkcs8) == key.private_bytes(
+        Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption()
+    )
+
+
+def test_a_key_on_another_curve_is_embedded_unchanged(cluster: ClusterConfig) -> None:
+    pkcs8 = ec.derive_private_key(1, ec.SECP384R1()).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    assert _embedded_key(cluster, pkcs8) == pkcs8
 
 
 def test_merging_keeps_what_others_wrote_and_replaces_what_is_ours(cluster: ClusterConfig, tmp_path: Path) -> None:
