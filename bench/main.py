@@ -34,11 +34,13 @@ PARTS = (
     "clients.programs",
     "clients.speed",
 )
+ONLY_IF_NAMED = ("churn", "envtest")
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
        bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
        bench/run small [--help]        serve an application under churn in 512 MB
        bench/run churn [--json]        measure a member's memory for 75 minutes
+       bench/run envtest [--json]      start a test cluster beside etcd and kube-apiserver
 
 Parts: {", ".join(PARTS)}"""
 
@@ -54,9 +56,9 @@ def main() -> None:
         return
     as_json = "--json" in arguments
     selected = [argument for argument in arguments if argument != "--json"] or list(PARTS)
-    unknown = [part for part in selected if part not in (*PARTS, "churn")]
+    unknown = [part for part in selected if part not in (*PARTS, *ONLY_IF_NAMED)]
     if unknown:
-        sys.exit(f"bench: no part {', '.join(unknown)}; there are: {', '.join(PARTS)}; and, alone: peers, small, churn")
+        sys.exit(f"bench: no part {', '.join(unknown)}\n\n{USAGE}")
     figures: list[Figure] = []
     for part in selected:
         print(f"measuring {part} …", file=sys.stderr, flush=True)

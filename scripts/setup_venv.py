@@ -150,7 +150,7 @@ def install(extras: list[str]) -> None:
 def compile_bytecode() -> None:
     """Compile once what every process of a lab would otherwise compile for itself."""
     commands = [
-        ["-m", "compileall", "-qq", "sdk/steersman", "common", "cli", "lab"],
+        ["-m", "compileall", "-qq", "sdk/steersman", "common", "cli", "control", "lab"],
         *(["-c", f"import {names}"] for names in PROGRAMS),
     ]
     for process in [subprocess.Popen([PYTHON, *command]) for command in commands]:

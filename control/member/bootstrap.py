@@ -27,7 +27,7 @@ from control.ingress.gateway.definitions import definitions, gateway_class
 from control.ingress.ingressclass import CLASS, CONTROLLER
 from control.raft.interface import RaftStatus
 from control.ranges import dualstack
-from control.registry import REGISTRY
+from control.registry import REGISTRY, Registry
 from control.registry.kinds.ipaddresses import range_status
 from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
@@ -244,13 +244,18 @@ async def keep_services(
         await asyncio.sleep(every_s)
 
 
-async def keep_definitions(client: AsyncClient) -> None:
+async def keep_definitions(client: AsyncClient, registry: Registry) -> None:
     """Create the missing Gateway API and PythonPolicy CRDs and the built-in GatewayClass, then wait until cancelled."""
     client = client.acting_as(ACTOR)
     for object_name, error in (await _create_missing(client, [*definitions(), policies.definition()])).items():
         log.warning("cannot create %s: %s", object_name, error)
-    while await _create_missing(client, [gateway_class()]):  # the kind is served shortly after its CRD is created
-        await asyncio.sleep(CHECK_PERIOD_S)
+    while True:
+        changed = registry.changed  # the kind is served shortly after its CRD is created
+        if not await _create_missing(client, [gateway_class()]):
+            break
+        with suppress(TimeoutError):
+            async with asyncio.timeout(CHECK_PERIOD_S):
+                await changed.wait()
     await asyncio.Event().wait()
 
 

@@ -103,7 +103,7 @@ class LeaderTasks:
                 self.client, self.store, self.members, self.store.raft.status, config.api_address
             ),
             "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
-            "definitions": lambda: bootstrap.keep_definitions(self.client),
+            "definitions": lambda: bootstrap.keep_definitions(self.client, self.context.registry),
             "api services": lambda: self.aggregation.reconcile(
                 self.handlers, self.caller, lambda: self.members.announced
             ),

@@ -47,8 +47,7 @@ def run(data_dir: Path, main: Coroutine[Any, Any, T]) -> T:
 
 
 def finish_startup() -> None:
-    """Enable the garbage collector. Objects loaded at startup are permanent, so exclude them from its collections."""
+    """Enable the garbage collector. Nearly all objects of the startup are permanent, so it need never scan them."""
     gc.set_threshold(*GC_THRESHOLD)
-    gc.enable()
-    gc.collect()
     gc.freeze()
+    gc.enable()

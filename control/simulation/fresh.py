@@ -45,7 +45,7 @@ class FreshSimulation(Simulation):
         service_cidr = cluster.context.network.service_cidr
         await bootstrap.ensure(cluster.client, service_cidr, dns_ip=str(ipaddress.ip_network(service_cidr)[10]))
         await cluster.start()
-        cluster.spawn(bootstrap.keep_definitions(cluster.client), "built-in definitions")
+        cluster.spawn(bootstrap.keep_definitions(cluster.client, cluster.context.registry), "built-in definitions")
         for kind in CONFIGURATION:
             cache = Cache(cluster.client, PartialObject, resource=kind, entropy=cluster.entropy)
             cache.subscribe(cluster.nodes.wake)
