@@ -1,6 +1,9 @@
 """Process resource limits."""
 
 import sys
+from typing import Final
+
+MACOS_OPEN_FILES: Final = 10_240  # OPEN_MAX. macOS reports no hard limit, but may refuse a higher soft limit.
 
 
 def allow_all_open_files() -> None:
@@ -9,5 +12,6 @@ def allow_all_open_files() -> None:
         return
     import resource  # noqa: PLC0415 - Windows lacks it
 
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    highest = max(soft_limit, min(hard_limit, MACOS_OPEN_FILES)) if sys.platform == "darwin" else hard_limit
+    resource.setrlimit(resource.RLIMIT_NOFILE, (highest, hard_limit))

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator, Collection
 from pathlib import Path
 from typing import Final
 
-from steersman._files import sync_directory
+from steersman._files import sync_data, sync_directory
 from steersman.clock import Clock, Entropy
 
 CHUNK_BYTES: Final = 256 << 10  # TLS encrypts a chunk of this size in a fraction of a millisecond
@@ -231,7 +231,7 @@ class Upload:
 
     def _commit(self, digest: str) -> None:
         self._file.flush()
-        os.fdatasync(self._file.fileno())
+        sync_data(self._file.fileno())
         self._file.close()
         self._contents.commit_upload(self, digest)
 

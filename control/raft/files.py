@@ -17,6 +17,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
+from steersman import _files
+
 
 class Closeable(Protocol):
     """Something that must be closed."""
@@ -113,13 +115,13 @@ class OsFile:
 
     def reserve(self, size: int) -> None:
         if self.size() < size:
-            os.posix_fallocate(self._fd, 0, size)
+            _files.reserve(self._fd, size)
 
     def truncate(self, size: int) -> None:
         os.ftruncate(self._fd, size)
 
     def sync(self) -> None:
-        os.fdatasync(self._fd)
+        _files.sync_data(self._fd)
 
     def size(self) -> int:
         return os.fstat(self._fd).st_size
@@ -161,11 +163,7 @@ class OsFiles:
         (self.folder / name).unlink(missing_ok=True)
 
     def sync_folder(self) -> None:
-        fd = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            os.fsync(fd)
-        finally:
-            os.close(fd)
+        _files.sync_directory(self.folder)
 
     def free(self) -> int:
         stats = os.statvfs(self.folder)

@@ -33,6 +33,7 @@ from control.raft.stream import Listener
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
 from steersman_common.ipfamilies import canonical, family_of, host_of, host_port
+from steersman_common.localsockets import LocalSocket
 from steersman_common.logs import fields
 
 logger = logging.getLogger(__name__)
@@ -79,13 +80,13 @@ class NetworkTransport:
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
         servicer = Servicer(self.config.name, receiver, self._heard, self._report_foreign)
-        socket = f"steersman-raft-{self.config.listen}-{os.getpid()}"  # with port 0, the address is not unique
+        socket = LocalSocket(f"steersman-raft-{self.config.listen}-{os.getpid()}")  # port 0 alone is not unique
         self._server = grpc.aio.server(options=SERVER_OPTIONS)
         rpc.add_RaftTransportServicer_to_server(servicer, self._server)
-        self._listener = Listener(self.tls, servicer.serve, f"\0{socket}")
+        self._listener = Listener(self.tls, servicer.serve, socket.address)
         try:
             await self._listener.start(self.config.listen)
-            self._server.add_secure_port(f"unix-abstract:{socket}", server_credentials(self.tls))
+            self._server.add_secure_port(socket.grpc_address, server_credentials(self.tls))
         except (OSError, RuntimeError) as error:
             await self._listener.stop()
             raise RaftListenError(f"cannot listen for Raft connections on {self.config.listen}: {error}") from error

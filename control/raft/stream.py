@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import socket
 import ssl
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
@@ -24,6 +23,7 @@ from contextlib import suppress
 from typing import Final, NoReturn
 
 from control.raft.interface import TlsFiles
+from steersman_common.localsockets import nonblocking_socket
 
 logger = logging.getLogger(__name__)
 
@@ -240,9 +240,9 @@ class Listener:
             stream.close()
 
     async def _proxy_to_grpc(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
-        inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        inner = nonblocking_socket()
         try:
-            inner.connect(self._grpc_socket)  # connect directly, because uvloop cannot connect to abstract sockets
+            inner.connect(self._grpc_socket)
         except OSError as error:
             inner.close()
             logger.warning("cannot pass a connection on the Raft port to gRPC: %s", error)

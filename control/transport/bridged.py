@@ -1,6 +1,7 @@
 """The gRPC connections that arrived on the REST port (see `control.api.rest.grpc_bridge`).
 
-gRPC sees only a Unix socket for these connections. The socket's random name identifies the real client.
+gRPC sees only a Unix socket for these connections. The socket's name identifies the real client. Other processes
+can see that name, and only a socket with exactly the same address is impossible for them to bind.
 """
 
 from __future__ import annotations
@@ -8,8 +9,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import unquote
-
-SOCKET_PREFIX: Final = "steersman-client-"
 
 
 @dataclass(slots=True)
@@ -27,10 +26,9 @@ class BridgedClient:
     authenticated: bool = False
 
 
-CLIENTS: Final[dict[str, BridgedClient]] = {}  # by socket name, while the connection is open
+CLIENTS: Final[dict[str, BridgedClient]] = {}  # by the socket's gRPC address, while the connection is open
 
 
 def client_of(context: Any) -> BridgedClient | None:
     """The client of a call, or None if the call did not come through the bridge."""
-    _, prefix, rest = unquote(context.peer() or "").partition(SOCKET_PREFIX)
-    return CLIENTS.get(prefix + rest)
+    return CLIENTS.get(unquote(context.peer() or ""))

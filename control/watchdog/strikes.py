@@ -21,7 +21,7 @@ from typing import Final
 
 import msgspec
 
-from steersman._files import write_atomically
+from steersman._files import reserve, write_atomically
 from steersman.version import VERSION
 
 log = logging.getLogger(__name__)
@@ -109,7 +109,7 @@ def _open_marker(data_dir: Path) -> tuple[Path, mmap.mmap]:
         if os.fstat(descriptor).st_uid != os.geteuid():
             raise PermissionError(f"{path} belongs to another user")
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        os.posix_fallocate(descriptor, 0, MARKER_SIZE)
+        reserve(descriptor, MARKER_SIZE)
         os.utime(descriptor)
         _delete_abandoned(os.fstat(descriptor).st_mtime - MARKER_KEPT_S)
         return path, mmap.mmap(descriptor, MARKER_SIZE)  # mmap keeps a duplicate of the descriptor, and so the lock

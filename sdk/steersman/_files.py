@@ -1,7 +1,11 @@
-"""Replaces files atomically: a reader, or a process that restarts after a crash, finds the old content or the new."""
+"""Writes files so that they survive a crash.
+
+A file is replaced atomically: a reader, or a process that restarts, finds the old content or the new.
+"""
 
 from __future__ import annotations
 
+import errno
 import os
 import sys
 from collections.abc import Iterator
@@ -10,6 +14,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 _CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
+_ZEROS = 1 << 20  # bytes per write, where space must be reserved by writing
 
 
 @contextmanager
@@ -48,7 +53,7 @@ def open_atomically(
             yield file
             if durable:
                 file.flush()
-                os.fsync(file.fileno())
+                sync(file.fileno())
         temporary.replace(path)
     except BaseException:
         with suppress(OSError):
@@ -69,6 +74,39 @@ def sync_directory(path: Path) -> None:
     if sys.platform != "win32":  # Windows cannot open a directory
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            os.fsync(directory)
+            sync(directory)
         finally:
             os.close(directory)
+
+
+def sync(descriptor: int) -> None:
+    """Make a file's content and metadata survive a power cut. Raises OSError."""
+    if sys.platform == "darwin":  # its fsync leaves the data in the drive's cache
+        import fcntl  # noqa: PLC0415 - Windows lacks it
+
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):  # as network file systems answer
+                raise
+        else:
+            return
+    os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Like `sync`, but faster where the system can leave out the file's times."""
+    if hasattr(os, "fdatasync"):
+        os.fdatasync(descriptor)
+    else:
+        sync(descriptor)
+
+
+def reserve(descriptor: int, size: int) -> None:
+    """Extend a file with zeros that have space on the disk. It keeps its content. Raises OSError."""
+    if hasattr(os, "posix_fallocate"):
+        os.posix_fallocate(descriptor, 0, size)
+        return
+    end = os.fstat(descriptor).st_size
+    while end < size:
+        end += os.pwrite(descriptor, bytes(min(_ZEROS, size - end)), end)

@@ -109,11 +109,18 @@ def _text(answer: Any) -> str:
 
 def _confine(source: str, memory: int) -> None:
     """Set the resource limits and enter the sandbox. Raises OSError if the process is not sandboxed."""
+    _leave_root()
+    _limit_resources(memory)
+    if sys.platform != "linux":
+        raise OSError("the sandbox needs Linux")
+    _policysandbox.confine(source)
+
+
+def _limit_resources(memory: int) -> None:
     if sys.platform == "win32":
         return
     import resource  # noqa: PLC0415 - Windows lacks it
 
-    _leave_root()
     for limit, value in (
         (resource.RLIMIT_CORE, 0),
         (resource.RLIMIT_FSIZE, 0),
@@ -123,8 +130,6 @@ def _confine(source: str, memory: int) -> None:
     ):
         with suppress(ValueError, OSError):  # the hard limit is already lower
             resource.setrlimit(limit, (value, value))
-    if sys.platform == "linux":
-        _policysandbox.confine(source)
 
 
 def _leave_root() -> None:

@@ -25,6 +25,7 @@ from typing import Any, Final
 import msgspec
 from prometheus_client import Counter
 
+from steersman._files import sync
 from steersman._wallclock import Alarm
 from steersman.clock import Clock
 
@@ -152,7 +153,7 @@ class AuditLog:
         if self._path is None:
             return
         try:
-            os.fsync(descriptor)
+            sync(descriptor)
         except OSError as error:
             log.warning("cannot flush the audit log, so its last events may be lost: %s", error.strerror)
         finally:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import socket
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
@@ -19,6 +18,7 @@ from control.api.authentication import peer_certificate
 from control.transport import bridged
 from steersman.clock import Entropy
 from steersman_common.cancellation import cancel_all
+from steersman_common.localsockets import LocalSocket, nonblocking_socket
 
 log = logging.getLogger("control.api")
 
@@ -33,8 +33,8 @@ class GrpcBridge:
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
-        self._name = f"steersman-grpc-{entropy.token(NAME_LENGTH)}"
-        self.address = f"unix-abstract:{self._name}"
+        self._server = LocalSocket(f"steersman-grpc-{entropy.token(NAME_LENGTH)}")
+        self.address = self._server.grpc_address
         self._serving: set[asyncio.Task[None]] = set()
 
     def protocol(self) -> asyncio.Protocol:
@@ -51,8 +51,8 @@ class GrpcBridge:
         task.add_done_callback(self._serving.discard)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        name = bridged.SOCKET_PREFIX + self._entropy.token(NAME_LENGTH)
-        inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        name = LocalSocket(f"steersman-client-{self._entropy.token(NAME_LENGTH)}")
+        inner = nonblocking_socket()
         # The duplicate keeps the socket's name bound while it is in `bridged.CLIENTS`, so that no other process can
         # bind the name and assume the client's identity.
         reservation = inner.dup()
@@ -60,9 +60,9 @@ class GrpcBridge:
         copying: list[asyncio.Task[None]] = []
         try:
             client = bridged.BridgedClient(peer_certificate(writer), (writer.get_extra_info("peername") or ("",))[0])
-            inner.bind(f"\0{name}")
-            bridged.CLIENTS[name] = client
-            inner.connect(f"\0{self._name}")  # connect directly, because uvloop cannot connect to abstract sockets
+            inner.bind(name.address)
+            bridged.CLIENTS[name.grpc_address] = client
+            inner.connect(self._server.address)
             inner_reader, inner_writer = await asyncio.open_unix_connection(sock=inner, limit=CHUNK_BYTES)
             writers.append(inner_writer)
             copying += (
@@ -74,8 +74,9 @@ class GrpcBridge:
             log.warning("cannot pass a connection on the REST port to gRPC: %s", error)
             inner.close()
         finally:
-            bridged.CLIENTS.pop(name, None)
+            bridged.CLIENTS.pop(name.grpc_address, None)
             reservation.close()
+            name.release()
             for task in copying:
                 task.cancel()
             for open_writer in writers:

@@ -29,8 +29,12 @@ READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the 
 MAX_RETRANSMISSIONS: Final = 8  # the kernel doubles the delay each time, so this takes almost a minute
 RESET: Final = 7  # the TCP_CLOSE state, which an event loop does not notice unless it reads or writes
 TCP_STATE_POLL_S: Final = 5.0  # the interval between checks of a connection's TCP state
-# The first two are seconds, the last is a number of tries.
-KEEPALIVE: Final = ((socket.TCP_KEEPIDLE, 30), (socket.TCP_KEEPINTVL, 10), (socket.TCP_KEEPCNT, 3))
+KEEPALIVE: Final = {
+    "TCP_KEEPIDLE": 30,  # seconds
+    "TCP_KEEPALIVE": 30,  # the same option on macOS
+    "TCP_KEEPINTVL": 10,  # seconds
+    "TCP_KEEPCNT": 3,  # tries
+}
 MAX_MESSAGE: Final = 8 << 20  # bytes of one WebSocket message: some clients send a whole standard input as one
 
 T = TypeVar("T")
@@ -187,8 +191,9 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
         yield
         return
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for option, value in KEEPALIVE:
-        sock.setsockopt(socket.IPPROTO_TCP, option, value)
+    for option, value in KEEPALIVE.items():
+        if hasattr(socket, option):
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
     monitor = asyncio.create_task(_abort_when_dead(transport, sock))
     try:
         yield
@@ -197,6 +202,8 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
 
 
 async def _abort_when_dead(transport: Any, sock: socket.socket) -> None:
+    if not hasattr(socket, "TCP_INFO"):  # macOS, where only the kernel's own time limits apply
+        return
     while not transport.is_closing():
         await asyncio.sleep(TCP_STATE_POLL_S)
         # struct tcp_info: state, ca_state, retransmits, probes, one byte each; an answer sets both counts to 0.
