@@ -8,6 +8,8 @@ Steersman's own processes import this module, which puts that directory at the f
 - These programs start their child processes with `command`.
 
 PYTHONPATH would also work, but every program that they start on a host would inherit it.
+
+PYTEST_DONT_REWRITE: we ship a pytest plug-in, so pytest would warn if this is imported before it starts.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Steersman's client library: typed objects, an asynchronous and a synchronous client, and watch caches.
 
 The exported names are imported on first use, because gRPC takes longer to load than many commands take to run.
+
+PYTEST_DONT_REWRITE: we ship a pytest plug-in, so pytest would warn if this is imported before it starts.
 """
 
 from __future__ import annotations

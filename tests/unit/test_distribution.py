@@ -71,6 +71,21 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
     assert tops == {"whole": client | {"steersman_servers"}, "client": client}
 
 
+def test_both_wheels_have_the_pytest_plugin(wheels: dict[str, ZipFile]) -> None:
+    for wheel in wheels.values():
+        (file,) = (name for name in wheel.namelist() if name.endswith(".dist-info/entry_points.txt"))
+        assert "[pytest11]\nsteersman = pytest_steersman\n" in wheel.read(file).decode()
+
+
+def test_a_program_may_import_our_packages_before_it_starts_pytest(wheels: dict[str, ZipFile]) -> None:
+    """pytest warns about each imported package of a plug-in's distribution, unless its docstring opts out."""
+    wheel = wheels["whole"]
+    packages = [name for name in wheel.namelist() if name.endswith("/__init__.py") and name.count("/") == 1]
+    assert [name for name in packages if b"PYTEST_DONT_REWRITE" not in wheel.read(name)] == [
+        "pytest_steersman/__init__.py"
+    ]
+
+
 def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> None:
     required = set.union(*map(requirements, wheels.values()))
     for project in (ROOT, ROOT / "sdk"):
