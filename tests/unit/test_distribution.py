@@ -135,6 +135,7 @@ def test_every_entry_point_leads_to_a_command() -> None:
     (machine_checks,) = map(resolve_name, project["entry-points"].pop("steersman.doctor").values())
     assert callable(machine_checks.check_machine)
     assert callable(resolve_name(project["entry-points"].pop("steersman.installer")["recover"]))
+    assert resolve_name(project["entry-points"].pop("pytest11")["steersman"]).steersman_cluster
     points = [*project["scripts"].values(), *(p for group in project["entry-points"].values() for p in group.values())]
     commands = [resolve_name(point) for point in points if point.startswith("steersman_servers:")]
     assert len(commands) == len(points) - 1  # `steer` itself is a function
