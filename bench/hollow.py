@@ -1,7 +1,7 @@
 """Simulates many nodes without containers in one process, like the hollow nodes of Kubernetes' kubemark.
 
-Each node uses the real agent's session code (`node.controlplane.session`). It reports its pods as running and ready,
-and confirms their deletion. This shows how the control plane copes with many nodes: how late it acknowledges
+Each node uses the real agent's session code (`node.controlplane.session`). Its pods are those of every
+simulation (`control.simulation.pods`). This shows how the control plane copes with many nodes: how late it acknowledges
 heartbeats, and whether it loses sessions.
 """
 
@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import json
+import math
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -24,12 +25,15 @@ import msgspec
 
 from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
+from control.simulation.pods.host import Host, Step
+from control.simulation.pods.pod import SimulatedPod, record_events
 from node.controlplane.credentials import new_key
 from node.controlplane.session import ControlPlane, Handler, Lease
 from node.host.isolation import keep_running
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
+from steersman.document import Document
 from steersman.transport import PATIENT_OPTIONS
-from steersman.types import PartialObject, Pod
+from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.eventloop import EventLoop
@@ -38,6 +42,9 @@ from steersman_common.limits import allow_all_open_files
 
 START_S: Final = 0.2  # the simulated startup time of a pod
 POLL_S: Final = 0.25
+NODE_IP: Final = "127.0.0.1"
+BRIEF_STATUS: Final = ("phase", "qosClass", "startTime", "podIP", "podIPs")
+BRIEF_CONDITION: Final = ("type", "status", "lastTransitionTime")
 AMOUNTS: Final = {"cpu": "32", "memory": "256Gi", "pods": "250", "ephemeral-storage": "500Gi"}
 
 
@@ -90,6 +97,8 @@ class _Session(ControlPlane):
 class HollowNode:
     """A simulated node. `run` keeps its session open until cancelled."""
 
+    host_type = Host
+
     def __init__(
         self,
         name: str,
@@ -115,7 +124,9 @@ class HollowNode:
             entropy,
             _sleep,
         )
-        self._pods: dict[str, tuple[PartialObject, int]] = {}
+        self._host = self.host_type(clock)
+        self._pods: dict[str, tuple[Pod, int]] = {}
+        self._simulated: dict[str, SimulatedPod] = {}
         self._sequence = 0
 
     async def run(self) -> None:
@@ -129,7 +140,7 @@ class HollowNode:
             "capacity": AMOUNTS,
             "allocatable": AMOUNTS,
             "conditions": [ready],
-            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "addresses": [{"type": "InternalIP", "address": NODE_IP}],
         }
         document = {"metadata": {"labels": {"kubernetes.io/hostname": self.name, "hollow": "true"}}, "status": status}
         return node_pb2.Hello(node_name=self.name, node_json=msgspec.json.encode(document), agent_version="hollow")
@@ -148,46 +159,57 @@ class HollowNode:
             key = f"{event.object.namespace}/{event.object.name}"
             if event.kind == pb.WatchEvent.DELETED:
                 self._pods.pop(key, None)
+                self._simulated.pop(key, None)
                 continue
-            pod = PartialObject.decode(event.object.json)
-            if key not in self._pods or pod.deleting:
+            pod = Pod.decode(event.object.json)
+            is_new = key not in self._pods or self._pods[key][0].uid != pod.uid
+            if is_new:
+                self._simulated.pop(key, None)
+            if is_new or pod.deleting:
                 to_report.append(key)
             self._pods[key] = pod, event.object.revision
         if to_report:
             asyncio.get_running_loop().call_later(START_S, self._report, to_report)
 
     def _report(self, keys: Sequence[str]) -> None:
+        """Advance these pods, and report their statuses."""
         self._sequence += 1
         report = node_pb2.StatusReport(sequence=self._sequence)
+        unfinished = []
         for key in keys:
             if key not in self._pods:
                 continue
             pod, revision = self._pods[key]
-            now = pod.metadata.creation_timestamp
-            conditions = [
-                {"type": kind, "status": "True", "lastTransitionTime": now} for kind in ("Ready", "ContainersReady")
-            ]
-            status = {
-                "phase": "Running",
-                "qosClass": "BestEffort",
-                "startTime": now,
-                "podIP": "127.0.0.1",
-                "podIPs": [{"ip": "127.0.0.1"}],
-                "conditions": conditions,
-            }
+            if key not in self._simulated:
+                self._simulated[key] = SimulatedPod(pod, self._host, ip=self.address(pod), host_ip=NODE_IP)
+            simulated = self._simulated[key]
+            step = simulated.advance(pod, self._host)
+            if step.next_at < math.inf:
+                unfinished.append(key)
             report.pods.add(
                 namespace=pod.namespace,
                 name=pod.name,
                 uid=pod.uid,
-                status_json=msgspec.json.encode(status),
-                terminated=pod.deleting,
+                status_json=msgspec.json.encode(self.details(simulated.status(step), step, report)),
+                terminated=pod.deleting and simulated.stopped,
                 observed_revision=revision,
             )
+        if unfinished:
+            asyncio.get_running_loop().call_later(START_S, self._report, unfinished)
         if report.pods:
-            self.send(report)
+            self.control.send(node_pb2.AgentMessage(status=report))
 
-    def send(self, report: node_pb2.StatusReport) -> None:
-        self.control.send(node_pb2.AgentMessage(status=report))
+    def address(self, _pod: Pod) -> str:
+        return NODE_IP
+
+    def details(self, status: Document, _step: Step, _report: node_pb2.StatusReport) -> Document:
+        """Return the part of a status that the controllers need."""
+        conditions = [
+            {field: condition[field] for field in BRIEF_CONDITION}
+            for condition in status["conditions"]
+            if condition["type"] in ("Ready", "ContainersReady")
+        ]
+        return {field: status[field] for field in BRIEF_STATUS if field in status} | {"conditions": conditions}
 
     def status_ack(self, _ack: node_pb2.StatusAck) -> None:
         return
@@ -206,46 +228,21 @@ class HollowNode:
         self._record.lost += 1
 
 
+class _SlowHost(Host):
+    start_s = START_S
+
+
 class DetailedNode(HollowNode):
     """Reports as much as a real agent: a whole status while a pod starts, runs and stops, and its Events."""
 
-    def send(self, report: node_pb2.StatusReport) -> None:
-        starting = node_pb2.StatusReport(sequence=report.sequence)
-        events = EventRecorder(self.name, SystemClock(), report.events_json.append)
-        for reported in report.pods:
-            pod = Pod(metadata=self._pods[f"{reported.namespace}/{reported.name}"][0].metadata)
-            if not pod.deleting:
-                reported.status_json = _whole_status(pod, "Pending")
-                starting.pods.append(reported)
-            reported.status_json = _whole_status(pod, "Succeeded" if pod.deleting else "Running")
-            for reason in ("Killing",) if pod.deleting else ("Pulled", "Created", "Started"):
-                events.pod(pod, reason, f"{reason} container main", container="main")
-        super().send(starting)
-        report.sequence = self._sequence = self._sequence + 1
-        asyncio.get_running_loop().call_later(START_S, super().send, report)
+    host_type = _SlowHost
 
+    def address(self, pod: Pod) -> str:
+        return "10.244.{}.{}".format(*sha256(pod.uid.encode()).digest())
 
-def _whole_status(pod: Pod, phase: str) -> bytes:
-    now, digest, ready = pod.metadata.creation_timestamp, sha256(pod.uid.encode()), phase == "Running"
-    address = "10.244.{}.{}".format(*digest.digest())
-    container = {
-        "name": "main",
-        "containerID": f"containerd://{digest.hexdigest()}",
-        "image": "registry.lab/small:1",
-        "imageID": f"registry.lab/small@sha256:{sha256().hexdigest()}",
-        "ready": ready,
-        "started": ready,
-        "restartCount": 0,
-        "state": {"running": {"startedAt": now}},
-        "volumeMounts": [{"name": "kube-api-access", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}],
-    }
-    conditions = [
-        {"type": kind, "status": str(ready), "lastTransitionTime": now, "observedGeneration": 1}
-        for kind in ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
-    ]
-    addresses = {"podIP": address, "podIPs": [{"ip": address}], "hostIP": "127.0.0.1", "hostIPs": [{"ip": "127.0.0.1"}]}
-    status = {"phase": phase, "qosClass": "BestEffort", "startTime": now, "conditions": conditions}
-    return msgspec.json.encode({**status, **addresses, "containerStatuses": [container]})
+    def details(self, status: Document, step: Step, report: node_pb2.StatusReport) -> Document:
+        record_events(step, EventRecorder(self.name, self._host.clock, report.events_json.append))
+        return status
 
 
 async def _watch(record: Record, clock: Clock) -> None:

@@ -262,10 +262,10 @@ class Member:
     def _build_extensions(self) -> None:
         """Build what users extend the API with: webhooks, aggregated APIs, custom resources and policies."""
         client_certificate = self._pki.certificate, self._pki.key
-        self._webhooks = WebhookClient(self.context, self._dial_pod, client_certificate)
-        self._aggregation = Aggregation(self.context, self._webhooks)
+        self.webhooks = WebhookClient(self.context, self._dial_pod, client_certificate)
+        self._aggregation = Aggregation(self.context, self.webhooks)
         self._custom_resources = CustomResources(self.context, self._converter)
-        self._policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, self._webhooks))
+        self._policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, self.webhooks))
         self.context.dynamic_admission.append(self._policies)
 
     def _build_metrics(self) -> None:
@@ -455,7 +455,7 @@ class Member:
         if self._rest is not None:
             await self._rest.stop()
         await self._link.close()
-        await self._webhooks.close()
+        await self.webhooks.close()
         self.handlers.simulations.close()
         self._policies.close()
         if self._auditor is not None:
@@ -543,7 +543,7 @@ class Member:
         return BackupScheduler(self.config, self.context, self.store.raft.status, self.members, self._link)
 
     def _converter(self, definition: Mapping[str, Any]) -> Converter | None:
-        return converter_of(definition, self._webhooks, self.entropy)
+        return converter_of(definition, self.webhooks, self.entropy)
 
     async def _dial_pod(self, namespace: str, pod: str, port: int) -> Duplex:
         """Connect to a pod's port through its node's agent, so that control hosts need not be on the pod network."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from control.sessions.documents import AGENT_CONDITIONS
 from steersman.document import Document
+from steersman.v1 import objects_pb2 as pb
 
 FINISHED = ("Succeeded", "Failed")
 RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
@@ -20,6 +21,15 @@ STATUS_UNKNOWN = {
     "reason": "ContainerStatusUnknown",
     "message": "The container could not be located when the pod was terminated",
 }
+
+
+def agent_options(node: str, observed: int) -> pb.WriteOptions:
+    """Return the options of a write for a node's agent, which acted on the revision `observed`."""
+    return pb.WriteOptions(
+        field_manager="kubelet",
+        field_validation=pb.WriteOptions.IGNORE,
+        cause=pb.Cause(revision=observed, actor=f"node:{node}"),
+    )
 
 
 def merged_status(reported: Document, stored: Document) -> Document:

@@ -25,7 +25,7 @@ import msgspec
 from control.sessions.documents import NodeDocument, PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.localvolumes import LocalVolumeReports
-from control.sessions.podstatus import final_status, merged_status
+from control.sessions.podstatus import agent_options, final_status, merged_status
 from control.sessions.storage import NodeDrivers, expanded_claim
 from control.watchdog.timeslice import TimeSlice
 from steersman.client import AsyncClient, WriteResult
@@ -254,7 +254,7 @@ class StatusWriter:
         return pb.UpdateRequest(
             object=pb.Object(json=msgspec.json.encode(body)),
             subresource="status",
-            options=_options(node, status.observed_revision),
+            options=agent_options(node, status.observed_revision),
         )
 
     def _pod_deletion(self, node: str, status: node_pb2.PodStatus, pending: _PendingReport) -> _Intent:
@@ -265,7 +265,7 @@ class StatusWriter:
             request = self._client.delete_request(
                 Pod, status.name, status.namespace, grace=0, uid=status.uid, cause=status.observed_revision
             )
-            request.options.CopyFrom(_options(node, status.observed_revision))
+            request.options.CopyFrom(agent_options(node, status.observed_revision))
             return request
 
         return _Intent(partial(self._pod_status_write, node, status), pending, then=_Intent(remove, pending))
@@ -284,7 +284,7 @@ class StatusWriter:
         if not self._feeds.needed("PersistentVolumeClaim", cached_claim.key, node):
             raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses this claim')
         body = msgspec.json.encode(expanded_claim(cached_claim, claim.capacity))
-        return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=_options(node, 0))
+        return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=agent_options(node, 0))
 
 
 def _matches_stored(reported: Any, stored: Any) -> bool:
@@ -342,18 +342,10 @@ class _EventWrite:
         if self.exists is None:
             self.exists = event.count > 1
         if self.exists:
-            return pb.UpdateRequest(object=pb.Object(json=self._document), options=_options(self._node, 0))
+            return pb.UpdateRequest(object=pb.Object(json=self._document), options=agent_options(self._node, 0))
         return pb.CreateRequest(
-            object=pb.Object(json=self._document), namespace=event.namespace, options=_options(self._node, 0)
+            object=pb.Object(json=self._document), namespace=event.namespace, options=agent_options(self._node, 0)
         )
-
-
-def _options(node: str, observed: int) -> pb.WriteOptions:
-    return pb.WriteOptions(
-        field_manager="kubelet",
-        field_validation=pb.WriteOptions.IGNORE,
-        cause=pb.Cause(revision=observed, actor=f"node:{node}"),
-    )
 
 
 def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes) -> pb.UpdateRequest | None:
@@ -379,7 +371,7 @@ def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes
     if fields == old_fields and _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
         return None
     return pb.UpdateRequest(
-        object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=_options(node, 0)
+        object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=agent_options(node, 0)
     )
 
 

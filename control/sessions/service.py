@@ -155,6 +155,7 @@ class SessionService:
         self.take_samples: TakeSamples | None = None  # is called with agents' measurements
         self.admit: Admit | None = None  # None: streams skip admission
         self.review_access: ReviewAccess | None = None
+        self.simulate_stream: Callable[[Target], Duplex] | None = None  # serves all streams in a test cluster
         # counts API requests, which have priority over bulk transfers
         self.count_requests: Callable[[], int] = lambda: 0
         self._term: _Term | None = None
@@ -406,6 +407,11 @@ class SessionService:
         return PacedDuplex(await self._open_stream(start, forwarded=forwarded), self.count_requests, self.clock)
 
     async def _open_stream(self, start: Frame, *, forwarded: bool) -> Duplex:
+        if self.simulate_stream is not None:
+            await self.led()
+            feeds = self.term().gateway.feeds
+            await feeds.caught_up()  # the caller may just have seen the pod
+            return self.simulate_stream(target_of(feeds, start))
         if not self.leading and (target := self._local_target(start)) is not None:
             return await self.gateway().bridges.connect(target)
         await self.led()

@@ -2,7 +2,8 @@
 
 `cluster` assembles such a cluster from `nodes` and an in-memory store, and `loop` is its event loop. `process` runs it
 on a copy of a real cluster's state for `steer whatif`, and is started by `control.api.simulations`. `forecast` reports
-the outcome, and `undo` tries the plan of an undo. `embedded` runs users' controllers in their tests.
+the outcome, and `undo` tries the plan of an undo. `embedded` runs users' controllers in their tests. `kubelets` runs the
+simulated `pods`, also for `control.testcluster`.
 
 Webhooks are assumed to allow everything, and new images to be pullable. Storage drivers, CronJobs, and the expiry of
 events and finished Jobs are not simulated.

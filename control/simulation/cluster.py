@@ -98,7 +98,7 @@ class SimulatedCluster:
         self.policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, webhooks))
         self.context.dynamic_admission.append(self.policies)
         metrics_cache = MetricsCache(self.clock, resource.pod_labels(self.context))
-        self.nodes = SimulatedNodes(self.client, self.clock, metrics_cache)
+        self.nodes = SimulatedNodes(self.context, self.client, metrics_cache)
         self.controllers = ControllerManager(
             self.client,
             self.clock,

@@ -67,9 +67,10 @@ class Cluster:
         return False
 
     async def save(self) -> None:
-        self._saved = states.take(self._member.store)
-        self._saved_nodes = self._nodes.save()
-        self._clean_revision = self._member.store.revision
+        async with self._nodes.paused():
+            self._saved = states.take(self._member.store)
+            self._saved_nodes = self._nodes.save()
+            self._clean_revision = self._member.store.revision
 
     async def reset(self) -> None:
         """Return to the saved state.
@@ -77,13 +78,14 @@ class Cluster:
         The controllers start anew. Otherwise they would act on what they remember of the last test, such as queued
         Events, back-offs and pods that they expect.
         """
-        store = self._member.store
-        if store.revision == self._clean_revision:
-            self._nodes.restore(self._saved_nodes)
-            return
-        async with self._member.controllers_paused():
-            await states.restore(store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
-            self._clean_revision = store.revision
+        async with self._nodes.paused():
+            store = self._member.store
+            if store.revision == self._clean_revision:
+                self._nodes.restore(self._saved_nodes)
+                return
+            async with self._member.controllers_paused():
+                await states.restore(store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
+                self._clean_revision = store.revision
         try:
             async with asyncio.timeout(RESTART_TIMEOUT_S):
                 await _wait_until(lambda: self._member.controllers_started)

@@ -17,6 +17,10 @@ ANY_PORT: Final = f"{HOST}:0"
 MEMBER: Final = "control-1"
 CONTEXT: Final = "steersman-test"
 USER: Final = "kubernetes-admin"  # as in kubeadm and kind
+# These ranges are reserved for documentation, so no real host has such an address.
+NODE_RANGE: Final = "192.0.2.0/24"
+LOAD_BALANCER_RANGE: Final = "203.0.113.0/24"
+NODE_LEASE_S: Final = 4.0  # the shortest. In a new cluster, no node counts as lost before a lease has passed
 
 
 def prepare(directory: Path, port: int, clock: Clock) -> MemberConfig:
@@ -45,4 +49,6 @@ def prepare(directory: Path, port: int, clock: Clock) -> MemberConfig:
         bootstrap_listen=ANY_PORT,
         raft_listen=ANY_PORT,
         snapshot_interval_s=0,
+        node_lease_s=NODE_LEASE_S,
+        load_balancer_addresses=LOAD_BALANCER_RANGE,
     )

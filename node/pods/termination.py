@@ -10,10 +10,9 @@ from node.pods.host import PodHost
 from node.pods.spec import log_file, message_file
 from node.runtime import interface as rt
 from steersman.types.core import Container
+from steersman_common.kubelet.status import MAX_LOG_LINES, MAX_LOG_MESSAGE
 
 MAX_MESSAGE = 4_096  # bytes, as the kubelet's
-MAX_LOG_MESSAGE = 2_048  # bytes, when the message is taken from the log
-MAX_LOG_LINES = 80
 KEPT_LOGS = 2  # instances whose logs are kept: the present one and the one before
 
 

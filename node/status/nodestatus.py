@@ -23,6 +23,7 @@ from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import conditionfields, podencryption
 from steersman_common.conditionfields import ConditionFields, PodNetworkProblem
+from steersman_common.kubelet.nodeconditions import node_conditions
 from steersman_common.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
 
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
@@ -88,34 +89,6 @@ def allocatable(facts: HostFacts, settings: PressureSettings) -> dict[str, str]:
     }
 
 
-def _conditions(pressure: Collection[str], problem: str) -> list[Document]:
-    reasons = {
-        "MemoryPressure": ("HasInsufficientMemory", "HasSufficientMemory", "memory"),
-        "DiskPressure": ("HasDiskPressure", "HasNoDiskPressure", "disk"),
-        "PIDPressure": ("HasInsufficientPID", "HasSufficientPID", "PID"),
-    }
-    texts = {
-        "memory": ("kubelet has insufficient memory available", "kubelet has sufficient memory available"),
-        "disk": ("kubelet has disk pressure", "kubelet has no disk pressure"),
-        "PID": ("kubelet has insufficient PID available", "kubelet has sufficient PID available"),
-    }
-    conditions: list[Document] = [
-        {
-            "type": kind,
-            "status": "True" if kind in pressure else "False",
-            "reason": "Kubelet" + (bad if kind in pressure else good),
-            "message": texts[resource][0 if kind in pressure else 1],
-        }
-        for kind, (bad, good, resource) in reasons.items()
-    ]
-    conditions.append(
-        {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": problem}
-        if problem
-        else {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "kubelet is posting ready status"}
-    )
-    return conditions
-
-
 class NodeStatus:
     """Builds successive Node statuses, and tracks the conditions' transition times."""
 
@@ -163,7 +136,7 @@ class NodeStatus:
         - `network_problem`: the fault that the pod network's self-test found.
         - `ports_in_use`: the ports of LoadBalancer Services that the host already uses.
         """
-        conditions = _conditions(pressure, problem)
+        conditions = node_conditions(pressure, problem)
         messages: dict[ConditionFields, str] = {}
         if meshed:
             details = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}

@@ -924,11 +924,21 @@ steersman.testing.AsyncClient: steersman.client.AsyncClient
 steersman.testing.BEGINS: value
 steersman.testing.Client: steersman.sync.Client
 steersman.testing.Cluster: 'class (kubeconfig, process, cleanups)'
+steersman.testing.Cluster.add_node: '(name='''', *, labels=None, taints=(), resources=None)'
 steersman.testing.Cluster.client: value
+steersman.testing.Cluster.crash_pod: '(name, namespace=None, *, container='''', exit_code=1, once=False)'
 steersman.testing.Cluster.env: property
+steersman.testing.Cluster.fail_pod: '(name, namespace=None, *, exit_code=1)'
+steersman.testing.Cluster.finish_pod: '(name, namespace=None)'
+steersman.testing.Cluster.lose_node: (name)
 steersman.testing.Cluster.namespace: ()
+steersman.testing.Cluster.print_log: '(name, namespace=None, *, text, container='''')'
+steersman.testing.Cluster.recover_node: (name)
+steersman.testing.Cluster.recover_pod: '(name, namespace=None)'
 steersman.testing.Cluster.reset: ()
 steersman.testing.Cluster.save: ()
+steersman.testing.Cluster.set_pod_ready: '(name, namespace=None, *, ready, container='''')'
+steersman.testing.Cluster.simulate_pods: '(namespace, *, labels='''', image='''', container='''', first_runs=None, exit_code=None, run_seconds=None, keep_running=False, reason=None, message=None, ready=None, log='''', pull_error=None, stop_seconds=None)'
 steersman.testing.Cluster.take_warnings: ()
 steersman.testing.NotSimulatedError: callable
 steersman.testing.START_TIME: value

@@ -46,6 +46,8 @@ NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
 REJECTED = "Pod was rejected: "  # starts the message of a pod that was not admitted
 FINISHED = ("Succeeded", "Failed")  # phases
 RUNTIME_PREFIX = "containerd://"
+MAX_LOG_MESSAGE = 2_048  # bytes of a termination message that is taken from the log
+MAX_LOG_LINES = 80
 
 Verdict = tuple[bool, str, str]  # whether a condition holds, with its reason and message
 

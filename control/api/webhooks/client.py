@@ -61,6 +61,7 @@ class WebhookClient:
         self._context = context
         self._identity = identity
         self._dial = dial
+        self.address_problem: Callable[[str], str] | None = None  # returns why a host must not be called, or ""
         self._session: aiohttp.ClientSession | None = None
 
     async def post(self, config: Mapping[str, Any], body: bytes, timeout_s: float) -> bytes:
@@ -93,6 +94,7 @@ class WebhookClient:
     async def _post(self, config: Mapping[str, Any], query: str, body: bytes) -> bytes:
         tls = _tls(config.get("caBundle") or "")
         if config.get("url"):
+            self._check_address(URL(config["url"]).host or "")
             if self._session is None:
                 self._session = aiohttp.ClientSession()
             return await _post(self._session, config["url"] + query, body, tls)
@@ -143,6 +145,7 @@ class WebhookClient:
         host = f"{service['name']}.{service['namespace']}.svc"
         base = f"http://{host}:{service.get('port', 443)}"  # the connector speaks TLS itself
         if not endpoint.pod:
+            self._check_address(endpoint.address)
             sock = await _open_socket(endpoint)
             try:
                 async with aiohttp.ClientSession(connector=Connector(sock, tls, host)) as session:
@@ -159,6 +162,11 @@ class WebhookClient:
                 yield session, base
         except aiohttp.ClientError as error:
             raise WebhookError(pump.problem or str(error)) from None
+
+    def _check_address(self, host: str) -> None:
+        """Raises WebhookError if this member must not connect to a host."""
+        if self.address_problem is not None and (problem := self.address_problem(host)):
+            raise WebhookError(problem)
 
     def _endpoint(self, service_ref: Mapping[str, Any]) -> Endpoint:
         """Pick a random ready endpoint of a Service. Raises WebhookError."""

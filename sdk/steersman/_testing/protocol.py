@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 
 KUBECONFIG: Final = "kubeconfig"  # the file's name in the cluster's directory
+LOST: Final = "steersman.io/simulate-lost"  # on a Node, "true": it has lost power
 
 
 class Settings(msgspec.Struct, frozen=True):

@@ -39,8 +39,8 @@ class CheckedCluster(SimulatedCluster):
 
     async def agents(self) -> bool:
         """An agent brings one of its pods a step further; answers whether there was anything to do."""
-        for pod in self.nodes.due()[:1]:
-            await self.nodes.act(pod)
+        for key in self.nodes.due()[:1]:
+            await self.nodes.act(key)
             return True
         return False
 
