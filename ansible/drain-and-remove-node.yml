@@ -2,9 +2,29 @@
 #   ansible-playbook drain-and-remove-node.yml -e host=node-3
 #     -e delete_emptydir_data=true    also pods whose emptyDir volumes will be lost
 #     -e force=true                   also pods that nothing will replace
-#     -e delete_volumes=true          even if the node has local volumes, whose data will be lost
+#     -e delete_volumes=true          even if the node has or may have local volumes, whose data will be lost
 #     -e gone=true                    the host is dead and cannot be reached: only the cluster forgets it
 #   To keep the data of its volumes, first run `steer drain HOST --ignore-daemonsets` and `steer volume move --from HOST`.
+
+# An agent that is stopped or whose Node is deleted cannot answer, as when this playbook is repeated.
+- name: Search the host for volumes
+  hosts: "{{ host | default('none') }}"
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  roles: [steersman]
+  tasks:
+    - name: List the volumes on the host's disk
+      ansible.builtin.find:
+        paths: "{{ steersman_data }}/volumes"
+        patterns: pvc-*
+        file_type: any
+      register: volumes_on_disk
+      when: &keeps_volumes
+        - host in groups['nodes']
+        - not gone | default(false) | bool
+        - not delete_volumes | default(false) | bool
+
 - name: Drain the host
   hosts: localhost
   connection: local
@@ -22,20 +42,21 @@
 
     - name: Check that the node has no volumes
       ansible.builtin.command: &check_volumes
-        cmd: "{{ steersman_steer }} volume check-removal {{ host }} '--override-hint=-e delete_volumes=true'"
+        cmd: >-
+          {{ steersman_steer }} volume check-removal {{ host }} '--override-hint=-e delete_volumes=true'
+          {{ '' if hostvars[host].volumes_on_disk.matched else '--host-has-no-volumes' }}
       changed_when: false
       check_mode: false
-      when: &keeps_volumes
-        - host in groups['nodes']
-        - not gone | default(false) | bool
-        - not delete_volumes | default(false) | bool
+      when: *keeps_volumes
 
     - name: Drain the node
       ansible.builtin.command: >-
         {{ steersman_steer }} drain {{ host }} --ignore-daemonsets --timeout {{ drain_timeout_s | default(600) }}
         {{ '--delete-emptydir-data' if delete_emptydir_data | default(false) | bool }}
         {{ '--force' if force | default(false) | bool }}
-      changed_when: true
+      register: drained
+      changed_when: drained.rc == 0
+      failed_when: drained.rc != 0 and 'NotFound' not in drained.stderr
       when:
         - host in groups['nodes']
         - not gone | default(false) | bool

@@ -96,15 +96,17 @@ async def _wait_until_announced(host: Host, client: AsyncClient) -> None:
         await asyncio.sleep(CATCH_UP_S)
 
 
-async def check_no_volumes(node: str, client: AsyncClient, progress: Progress) -> None:
-    """Raise LabError if removing the node would delete the data of volumes."""
+async def check_no_volumes(node: str, client: AsyncClient, *, host_has_no_volumes: bool = False) -> None:
+    """Raise LabError if removing the node may delete the data of volumes."""
     listing = await list_volumes(client, node)
-    if refusal := removal.refusal(node, listing, "--delete-volumes"):
+    if refusal := removal.refusal(node, listing, "--delete-volumes", host_has_no_volumes=host_has_no_volumes):
         raise LabError(refusal)
-    for warning in removal.trash_warnings(listing):
-        progress(f"warning: {warning}")
-    if node in listing.unsearched:
-        progress(f"warning: {node} was not searched for orphaned volumes: {listing.unsearched[node]}")
+
+
+def _never_had_volumes(topology: Topology, host: Host) -> bool:
+    """Whether a host's disk shows no trace of a volume. Such a host can be removed while it is off."""
+    state = topology.host_directory(host) / "state"
+    return not any(any(state.glob(pattern)) for pattern in ("*/pvc-*", "node/claimvolumes/*"))
 
 
 async def remove_host(
@@ -113,7 +115,7 @@ async def remove_host(
     """Remove a host from the cluster, power it off, and delete its disk.
 
     Raises:
-        LabError: the node has volumes and `delete_volumes` is not set, the cluster would lose its quorum, or the
+        LabError: the node may have volumes and `delete_volumes` is not set, the cluster would lose its quorum, or the
             cluster does not respond.
     """
     cluster.check_root()
@@ -122,7 +124,7 @@ async def remove_host(
     try:
         async with asyncio.timeout(timeout), cluster.connect(topology) as client:
             if host.role == "node" and not delete_volumes:
-                await check_no_volumes(host.name, client, progress)
+                await check_no_volumes(host.name, client, host_has_no_volumes=_never_had_volumes(topology, host))
             if host.role == "control" and topology.store != "etcd":
                 await _remove_member(host, client)
                 progress(f"{host.name} is no longer a member")

@@ -32,6 +32,9 @@ DATA_MISSING: Final = "DataMissing"
 DISK_FULL: Final = "DiskFull"
 READ_ONLY: Final = "ReadOnly"
 PROBLEMS: Final = (DATA_MISSING, DISK_FULL, READ_ONLY)
+DATA_UNCONFIRMED: Final = (
+    "DataUnconfirmed"  # condition of a claim that came back from the trash, until its node reports
+)
 
 # Annotations that `steer volume` sets.
 LOSS_ACCEPTED: Final = "steersman.io/loss-accepted"  # the node may replace missing data with an empty volume, once
@@ -105,6 +108,7 @@ def _remedy(volume: KubeObject) -> str:
         "steer backup restore --claim {}/{}", claim.get("namespace", "NAMESPACE"), claim.get("name", "CLAIM")
     )
     return (
-        f"restore a backup with `{restore}`, or continue with an empty volume: "
+        "look for another copy with `steer volume list`. "
+        f"If there is none, restore a backup with `{restore}`, or continue with an empty volume: "
         f"{shell.shell_command('steer volume accept-loss {}', volume.name)}"
     )

@@ -108,8 +108,11 @@ def fate_of(volume: PersistentVolume, period_s: float) -> str:
 
 def restore_advice(volume: str, claim: str, namespace: str | None) -> str:
     """Say how to get a trashed volume's data while its claim's name is taken."""
-    command = shell_command("steer volume restore {} --claim {}-{}", volume, claim, volume[-6:], namespace=namespace)
-    return f"To get it in a second claim, run `{command}`"
+    return f"To get it in a second claim, run `{restore_command(volume, claim, namespace)}`"
+
+
+def restore_command(volume: str, claim: str, namespace: str | None) -> str:
+    return shell_command("steer volume restore {} --claim {}-{}", volume, claim, volume[-6:], namespace=namespace)
 
 
 async def period_of_replaced(client: AsyncClient, volume: PersistentVolume) -> float:

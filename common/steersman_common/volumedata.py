@@ -113,4 +113,6 @@ def problem(claim: Mapping[str, Any] | None, volume: Mapping[str, Any] | None, e
         return "the claim's data is missing"
     if volume is None or claim.get("status", {}).get("phase") != "Bound":
         return "the claim is not bound"
+    if any(condition["type"] == local.DATA_UNCONFIRMED for condition in claim["status"].get("conditions", ())):
+        return "its node has not confirmed the data"
     return "" if data_id(volume) == expected_id else "the claim has other data"

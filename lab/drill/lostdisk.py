@@ -26,8 +26,9 @@ from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
 from steersman_cli.volumes import recovery
-from steersman_cli.volumes.listing import MISSING, list_volumes
+from steersman_cli.volumes.listing import list_volumes
 from steersman_common import localvolumes
+from steersman_common.volumelisting import MISSING
 
 NAME: Final = "lost-disk"
 ROWS: Final = 1000

@@ -26,6 +26,6 @@ def trash_at_risk(client: Client, host: str) -> str:
         if trashed.spec.node == host and not trashed.deleting and not DRILL_CLAIM.fullmatch(trashed.claim):
             return (
                 f"that could erase {trashed.claim or trashed.name} from its trash. "
-                f"First restore or erase the trashed volumes of `steer volume list --node {host}`"
+                f"First restore the trashed volumes of `steer volume list --node {host}`, or wait until they expire"
             )
     return ""

@@ -111,11 +111,11 @@ def resize(name: str, nodes: int, progress: Progress, *, delete_volumes: bool = 
     if len(current_nodes) < nodes:
         provider.add_nodes(name, nodes - len(current_nodes), progress)
     if current_nodes[nodes:] and not delete_volumes:
-        run(_check_no_volumes(name, current_nodes[nodes:], progress))
+        run(_check_no_volumes(name, current_nodes[nodes:]))
     for node in reversed(current_nodes[nodes:]):
         run(_drain(name, node))
         if not delete_volumes:  # the node may have got a volume before it was cordoned
-            run(_check_no_volumes(name, [node], progress))
+            run(_check_no_volumes(name, [node]))
         provider.remove_node(name, node, progress)
         run(_delete_node(name, node))
     run(_wait_until_ready(name, _nodes(provider, name), progress))
@@ -129,12 +129,12 @@ def _nodes(provider: Provider, name: str) -> list[str]:
     return [host for host in provider.hosts(name) if host.startswith("node-")]
 
 
-async def _check_no_volumes(name: str, nodes: list[str], progress: Progress) -> None:
+async def _check_no_volumes(name: str, nodes: list[str]) -> None:
     refusals = []
     async with AsyncClient.connect(name) as client:
         for node in nodes:
             try:
-                await resizing.check_no_volumes(node, client, progress)
+                await resizing.check_no_volumes(node, client)
             except LabError as error:
                 refusals.append(str(error))
     if refusals:

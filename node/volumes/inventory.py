@@ -1,8 +1,8 @@
 """Lists the volumes on this host's disks, including orphaned ones, for the agent's `volumes` endpoint.
 
-Each volume has a description file, `PARENT/.pvc-….json`, with its claim, class and size. It tells an administrator
-whose data an orphaned volume holds. If the file is missing, the listing has only the details that can be derived from
-the data.
+Each volume has a description file, `PARENT/.pvc-….json`, with its claim, class, size and `lineage`. It tells an
+administrator whose data an orphaned volume holds. If the file is missing, the listing has only the details that can be
+derived from the data.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
-from steersman_common.localvolumes import DEFAULT_PARENT
+from steersman_common.localvolumes import DEFAULT_PARENT, LOSS_ACCEPTED, SIZE
 from steersman_common.volumedata import data_id
 
 log = logging.getLogger(__name__)
@@ -33,17 +33,21 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
     """Keep a volume's description up to date, if its disk has room for that."""
     path = provisioned.path_of(volume)
     claim = volume.spec.get("claimRef") or {}
-    description = {
+    description: dict[str, Any] = {
         "uid": volume.uid,
         "dataId": data_id(volume.to_dict()),
         "claim": f"{claim['namespace']}/{claim['name']}" if claim else "",
         "capacity": str(volume.spec["capacity"]["storage"]),
+        "size": volume.metadata.annotations.get(SIZE, ""),
         "storageClass": volume.spec.get("storageClassName", ""),
         "volumeMode": volume.spec.get("volumeMode", "Filesystem"),
         "accessModes": volume.spec.get("accessModes", ["ReadWriteOnce"]),
     }
     try:
-        if provisioned.read_description(path) != description:
+        recorded = provisioned.read_description(path)
+        if "lineage" in recorded and LOSS_ACCEPTED not in volume.metadata.annotations:
+            description["lineage"] = recorded["lineage"]
+        if recorded != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))
         if not shared.is_shared(volume) and str(path.parent) not in _known_parents(notes):
             notes.mkdir(parents=True, exist_ok=True)
@@ -77,7 +81,10 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Containe
     volumes = []
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted
-            volumes.append({**(provisioned.read_description(path) or _inferred(path)), "path": str(path)})
+            volume = {**(provisioned.read_description(path) or _inferred(path)), "path": str(path)}
+            if not staging.image_at(path).exists() and not any(path.iterdir()):
+                volume["empty"] = True
+            volumes.append(volume)
     return [volume | {"trashed": True} if volume["path"] in trashed else volume for volume in volumes]
 
 

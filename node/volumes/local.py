@@ -8,7 +8,7 @@ from pathlib import Path
 
 from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.volumes import disks, provisioned
+from node.volumes import disks, lineage, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
@@ -38,11 +38,11 @@ class LocalPlugin(VolumePlugin):
 
     def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
-        path = (
-            provisioned.prepare(use.volume, self._notes, self._keep_free)
-            if is_local(use.volume)
-            else Path(use.source["path"])
-        )
+        if is_local(use.volume):
+            path = provisioned.prepare(use.volume, self._notes, self._keep_free)
+            lineage.before_write(use.volume)
+        else:
+            path = Path(use.source["path"])
         if not path.exists():
             raise ConfigError(f'path "{path}" does not exist')
         if not is_local(use.volume) and path.is_dir():

@@ -13,10 +13,11 @@ from typing import Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned, staging
+from node.volumes import lineage, provisioned, staging
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
+from steersman_common.lineage import Lineage
 from steersman_common.volumedata import data_id
 
 NOTE_PREFIX: Final = ".replaced-"
@@ -29,6 +30,7 @@ def new_place(volume: PersistentVolume, notes: Path) -> Path:
     description = {"volumeMode": volume.spec.get("volumeMode", "Filesystem"), **provisioned.read_description(old)}
     write_atomically(provisioned.description_of(path), msgspec.json.encode(description | {"uid": uid}))
     write_atomically(notes / f"{NOTE_PREFIX}{uid}", msgspec.json.encode(volume.to_dict()), durable=True)
+    lineage.record(volume, Lineage())  # the new data must not inherit it, even if the agent is killed
     return path
 
 

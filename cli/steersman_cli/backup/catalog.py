@@ -73,6 +73,7 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
     node: str
     part: Part
     live_reason: str = ""
+    lineage: str = ""  # see `steersman_common.lineage`; "": unknown
 
 
 class Omission(msgspec.Struct, frozen=True):

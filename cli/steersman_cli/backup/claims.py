@@ -34,7 +34,7 @@ from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import label, of_kind
 from steersman_cli.volumes import moving, placement, recovery, transfer, verification
-from steersman_cli.volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
+from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common import localvolumes as local
@@ -51,6 +51,7 @@ from steersman_common.volumedata import (
     swapping_message,
     volume_state,
 )
+from steersman_common.volumelisting import MISSING, ORPHANED, Volume, compare
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
 RESTORED_TO: Final = (
@@ -162,7 +163,14 @@ class VolumeRestorer:
         async with (
             aclosing(archive()) as chunks,
             transfer.staged_import(
-                self.client, node.name, volume, chunks, self.progress, overwrite=overwrite, spare_bytes=spare_bytes
+                self.client,
+                node.name,
+                volume,
+                chunks,
+                self.progress,
+                overwrite=overwrite,
+                spare_bytes=spare_bytes,
+                lineage=saved.lineage,
             ) as commit,
         ):
             yield commit
@@ -302,6 +310,8 @@ class VolumeRestorer:
             await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
             await self._mark(document, None)
         if moves and _has_data(volume) and not self.overwrite:
+            if problem := await verification.node_problem(self.client, volume):
+                raise BackupError(f"{problem}, so it cannot confirm the data. To use the backup, add --overwrite")
             raise DataExistsError(f"the volume already has data on {volume.node}")
         if not moves:
             await self._send(saved, document, node)
@@ -311,12 +321,16 @@ class VolumeRestorer:
                 is_own_copy = await self._has_own_copy(volume, node.name)
                 layout = await self._send(saved, document, node, is_own_copy=is_own_copy, moves=True)
             except DataExistsError as error:
-                raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
+                raise await self._orphan_error(error, node.name, volume.path) from None
             await placement.rehome(self.client, volume, node, layout, self.progress)
         await self._mark(document, None)
         if volume.status != MISSING:
             self.progress.warn(f"the previous data of {name} is orphaned on {volume.node}: see `steer volume list`")
         return node.name
+
+    async def _orphan_error(self, error: DataExistsError, node: str, path: str) -> BackupError:
+        advice = await moving.advice_for_place(self.client, node, path)
+        return BackupError(f"{error}, which is an orphaned copy. {advice}. To move it to the trash, add --overwrite")
 
     async def reservation(self, saved: SavedVolume) -> Document:
         """The merge patch that makes an unbound claim wait for a saved volume's data."""
@@ -372,7 +386,7 @@ class VolumeRestorer:
                 saved, volume, node, is_own_copy=is_own_copy
             )
         except DataExistsError as error:
-            raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
+            raise await self._orphan_error(error, node.name, compare([volume], [], {})[0].path) from None
         await self.client.create(volume)
         return node.name
 

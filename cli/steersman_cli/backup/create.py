@@ -190,18 +190,24 @@ class Creator:
         self.progress.begin(f"copying {', '.join(label(v.name, v.claim) for v in group.volumes)} on {group.node}")
         await hooks.before()
         documents = [volume.document for volume in group.volumes]
-        async with transfer.exported(self.client, group.node, documents, max_freeze_s=self.max_freeze_s) as export:
+        async with transfer.exported(
+            self.client, group.node, documents, max_freeze_s=self.max_freeze_s, wants_lineage=True
+        ) as export:
             if not export.live_reason:
                 await hooks.after()
             for volume in group.volumes:
                 subject = label(volume.name, volume.claim)
                 self.progress.begin(f"saving {subject}")
-                tags = [f"claim={volume.claim}"] if volume.claim else []
+                tags = [f"data={volume.data_id}", *([f"claim={volume.claim}"] if volume.claim else [])]
                 with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:
                     async for chunk in export.next_archive():
                         await asyncio.to_thread(writer.write, chunk)
                 live_reason = export.live_reason if group.pods else ""
-                manifest.volumes.append(SavedVolume(volume.name, volume.claim, volume.node, writer.part, live_reason))
+                manifest.volumes.append(
+                    SavedVolume(
+                        volume.name, volume.claim, volume.node, writer.part, live_reason, export.lineage(volume.name)
+                    )
+                )
 
     async def _record(self, manifest: Manifest) -> None:
         """Record the completed backup in a ConfigMap, for monitoring."""

@@ -1,8 +1,9 @@
 """Deletes old backups by count, but never the last copy of a claim that still exists or is being restored.
 
 Only complete backups count, separately for each cluster. A cluster that was installed again under the same name is
-another cluster. The existing claims come from each cluster's newest backup, and from the configured cluster if it
-responds. A partial backup goes early once enough newer partial backups have each of its volumes that still exists.
+another cluster. The existing claims come from each cluster's newest backup, and from the configured cluster. If
+that does not respond, any claim may exist. A partial backup goes early once enough newer partial backups have each of
+its volumes that still exists.
 
 Nothing is deleted if `restic check` fails, or if the newest complete backup or a claim's last copy cannot be read back.
 """
@@ -20,7 +21,7 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_cli.backup.selection import claim_key, of_kind
-from steersman_common.volumedata import awaited_backup
+from steersman_common.volumedata import awaited_backup, data_id
 
 ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
 MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
@@ -61,12 +62,14 @@ def expired(
 
 
 def _contents(restic_snapshots: Sequence[Document]) -> dict[str, set[str]]:
-    """By backup ID: the names of its archives, and the claims whose data they hold."""
+    """By backup ID: the names of its archives, and the claims and data IDs that they hold."""
     contents = defaultdict[str, set[str]](set)
     for snapshot in restic_snapshots:
         tags = tags_of(snapshot)
         backup_id = tags.get("backup", "")
         contents[backup_id] |= {*catalog.archives_of([snapshot], backup_id), tags.get("claim", "")}
+        if "data" in tags:
+            contents[backup_id].add(f"data={tags['data']}")
     return contents
 
 
@@ -89,23 +92,36 @@ def superseded(
 
 
 def last_copies(
-    restic_snapshots: Sequence[Document], backups: Sequence[Summary], claims: Sequence[Document]
+    restic_snapshots: Sequence[Document],
+    backups: Sequence[Summary],
+    claims: Sequence[Document],
+    volumes: Sequence[Document] = (),
 ) -> dict[str, str]:
     """Return the IDs of the backups that a cluster's claims need, each with the reason."""
     contents, needed = _contents(restic_snapshots), {}
+    data_ids = {volume["metadata"]["name"]: data_id(volume) for volume in volumes}
     awaited_by = defaultdict[str, set[str]](set)  # by namespace
     for claim in claims:
         key = claim_key(claim)
         # A claim that was restored or created again has another volume than in its last backup.
-        names = (f"{claim['spec'].get('volumeName')}.tar", key)
-        if newest := next((b.id for name in names for b in reversed(backups) if name in contents[b.id]), None):
-            needed[newest] = f"it has the last copy of claim {key}"
+        volume = claim["spec"].get("volumeName")
+        for names in ((f"data={data_ids.get(volume)}",), (f"{volume}.tar", key)):
+            if newest := next((b.id for name in names for b in reversed(backups) if name in contents[b.id]), None):
+                needed[newest] = f"it has the last copy of claim {key}"
         if (awaited := awaited_backup(claim)) and len(
             pinned := awaited_by[claim["metadata"]["namespace"]]
         ) < MAX_AWAITED:
             pinned.add(awaited)
             needed[awaited] = f"claim {key} is being restored from it"
     return needed
+
+
+def last_copies_of_any_claim(restic_snapshots: Sequence[Document], backups: Sequence[Summary]) -> dict[str, str]:
+    """Return the IDs of the backups that a cluster may need if its claims are unknown, each with the reason."""
+    position = {backup.id: index for index, backup in enumerate(backups)}
+    archives = [tags for tags in map(tags_of, restic_snapshots) if "claim" in tags and tags.get("backup") in position]
+    newest = {tags["claim"]: tags["backup"] for tags in sorted(archives, key=lambda tags: position[tags["backup"]])}
+    return {backup: f"it has the last copy of claim {claim}, which may still exist" for claim, backup in newest.items()}
 
 
 def _successors(
@@ -145,10 +161,12 @@ def prune(
     dry_run: bool,
     claims: Mapping[str, Sequence[Document]] | None = None,
     verified: str = "",
+    claims_unknown: bool = False,
 ) -> list[str]:
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
-    A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
+    A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID. With
+    `claims_unknown`, every claim does.
     Each cluster's newest complete backup is read first, unless its ID is `verified`. So is the newest remaining copy
     of every other archive that is deleted.
     """
@@ -166,11 +184,13 @@ def prune(
         if len(intact) <= keep:
             continue
         objects = catalog.open_listed(restic, intact[-1], restic_snapshots).objects
-        volumes = [volume["metadata"]["name"] for volume in of_kind(objects, "PersistentVolume")]
-        for backup_id in superseded(restic_snapshots, intact, keep, volumes):
+        volumes = of_kind(objects, "PersistentVolume")
+        for backup_id in superseded(restic_snapshots, intact, keep, (each["metadata"]["name"] for each in volumes)):
             doomed[backup_id] = list(catalog.archives_of(restic_snapshots, backup_id).values())
         saved = of_kind(objects, "PersistentVolumeClaim")
-        for backup_id, reason in last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())]).items():
+        needed = last_copies_of_any_claim(restic_snapshots, intact) if claims_unknown else {}
+        needed |= last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())], volumes)
+        for backup_id, reason in needed.items():
             if doomed.pop(backup_id, None):
                 restic.warn(f"backup {backup_id} is kept, because {reason}")
     if dry_run:

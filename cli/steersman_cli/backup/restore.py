@@ -15,7 +15,7 @@ import asyncio
 import difflib
 import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import AsyncExitStack, contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager
 from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -31,13 +31,14 @@ from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
 from steersman_cli.backup.claims import ChangedDataError, OtherDataError, VolumeRestorer
 from steersman_cli.backup.copies import NamespaceCopy
+from steersman_cli.backup.newerdata import newer_data
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
 from steersman_cli.backup.sources import CLAIM_KIND, Sources, UnsavedError, claim_label
 from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import recovery, replacement, verification
-from steersman_cli.volumes.listing import MISSING, Volume, compare, list_trash
+from steersman_cli.volumes.listing import visible_listing
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError
 from steersman_common import savedobjects as objects
@@ -46,8 +47,8 @@ from steersman_common.images.reference import Reference
 from steersman_common.notfound import or_none
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
-from steersman_common.trash import TRASHED, restore_advice
 from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned, swapping_message
+from steersman_common.volumelisting import MISSING, Volume, compare
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
@@ -123,6 +124,7 @@ class Restorer:
     async def everything(self) -> Outcome:
         """Restore the images, and the data of all PersistentVolumes that exist in the cluster."""
         await replacement.resume(self._client, lambda _volume: True)
+        await self._warn_of_newer_data()
         current = {document["metadata"]["name"]: document for document in (await self._client.list(VOLUMES)).items}
         manifest = self._backup.manifest
         # The images of a deleted namespace stay out, also if another namespace has its name now.
@@ -258,17 +260,9 @@ class Restorer:
             raise BackupError(f"the {claim_label(claim)} is being deleted: wait until it is gone, or use --into")
         return volume if claim and volume and belongs_to(volume, claim) else None
 
-    async def _warn_of_newer_data(self, namespace: str, claim: str = "") -> None:
-        """Name the trashed volumes of a namespace, or of one claim, that were deleted after the backup."""
-        with suppress(ApiError):  # a restore needs no access to the trash
-            for volume in await list_trash(self._client, namespace):
-                name, details = claim or volume.claim.rpartition("/")[2], volume.to_dict()
-                is_newer = details["deleted"] >= self._backup.manifest.time
-                if is_newer and (volume.claim, volume.status) == (f"{namespace}/{name}", TRASHED):
-                    self._progress.warn(
-                        f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
-                        f"{details['deleted']}, expires at {details['expires']}). {restore_advice(volume.name, name, namespace)}"
-                    )
+    async def _warn_of_newer_data(self, namespace: str = "", claim: str = "") -> None:
+        for warning in newer_data(self._backup, await visible_listing(self._client, namespace), namespace, claim):
+            self._progress.warn(warning)
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
         if await self._writer.current(claim) is None:

@@ -9,9 +9,9 @@ from typing import Final
 from steersman.document import Document
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
-from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare
 from steersman_common.references import claim_names
 from steersman_common.volumedata import SWAPPING, State, awaited_backup, is_provisioned, volume_state
+from steersman_common.volumelisting import MISSING, Volume, compare
 
 OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
 NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
@@ -86,8 +86,8 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             selection.failed.append(Omission(subject, "its data is missing; see `steer volume list`"))
         elif volume.name in swapping:
             selection.failed.append(Omission(subject, "its restore has not finished. Repeat the restore"))
-        elif not at_risk([volume]):
-            continue  # it is being deleted
+        elif volume.is_being_deleted:
+            continue
         elif node not in ready:
             selection.failed.append(Omission(subject, f"{node} is not Ready" if node else "no node is Ready"))
         else:

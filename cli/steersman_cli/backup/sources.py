@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from itertools import takewhile
 from typing import Final
 
 from steersman.document import Document
@@ -17,7 +18,7 @@ from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
 from steersman_common.shell import shell_command
-from steersman_common.volumedata import awaited_backup, is_provisioned
+from steersman_common.volumedata import awaited_backup, data_id, is_provisioned
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 
@@ -52,12 +53,18 @@ class Sources:
         problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
         if older is None or (saved := older.manifest.volume(volume)) is None:
             raise UnsavedError(f"{problem}, and no older backup has its data")
-        if not self._backup.is_default or self._volumes.overwrite:
+        is_same_data = self._data_id(volume) in ("", data_id(older.document_of(saved)))
+        if not self._backup.is_default or self._volumes.overwrite or not is_same_data:
             scope = f"claim={saved.claim}" if saved.claim else "all"
             command = shell_command("steer backup restore {} --{}", older.manifest.id, scope)
-            raise UnsavedError(f"{problem}. An older backup has it: {command}")
+            raise UnsavedError(f"{problem}. An older backup has {'it' if is_same_data else 'other data'}: {command}")
         self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
         return replace(self._volumes, backup=older), saved
+
+    def _data_id(self, volume: str) -> str:
+        """The ID of the data that a volume had when the backup was made; "" if it did not exist."""
+        documents = of_kind(self._backup.objects, "PersistentVolume")
+        return next((data_id(each) for each in documents if each["metadata"]["name"] == volume), "")
 
     def is_foreign(self, volume: str) -> bool:
         """Whether a volume is one that no backup can read, because the cluster did not provision it."""
@@ -123,7 +130,8 @@ class Sources:
         """Return a hint for an error message if the cluster has older backups, or ""."""
         manifest = self._backup.manifest
         backups = catalog.summaries(self._backup.restic.snapshots(catalog.TAG))
-        if any(backup.cluster == manifest.cluster and backup.time < manifest.time for backup in backups):
+        older = takewhile(lambda backup: backup.id != manifest.id, backups)
+        if any(backup.cluster == manifest.cluster for backup in older):
             return ". If the namespace was deleted before this backup, choose an older one from `steer backup list`"
         return ""
 

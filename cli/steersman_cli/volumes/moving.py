@@ -14,29 +14,34 @@ can switch to it. So of two concurrent moves, one fails.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.document import Document, annotations_of
+from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
-from steersman_cli.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare, list_volumes
+from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
 from steersman_common import volumedata
+from steersman_common.lineage import Relation
 from steersman_common.shell import shell_command
+from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of
+from steersman_common.volumelisting import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
 
 
 def check_movable(volume: Volume) -> None:
     """Raises VolumeError unless the volume's data can be moved."""
     if volume.status == ORPHANED:
         raise VolumeError(
-            f"{volume.name} is orphaned: first run `{shell_command('steer volume adopt {}', volume.name)}`, or delete it"
+            f"{volume.name} is orphaned: first run `{shell_command('steer volume adopt {}', volume.name)}`"
         )
     if volume.status == MISSING:
         raise VolumeError(
-            f"the data of {volume.name} is missing: "
+            f"the data of {volume.name} is missing: look for another copy with `steer volume list`. If there is none, "
             f"`{shell_command('steer backup restore --claim {}', volume.claim)}` restores it"
         )
     if volume.status == TERMINATING:
@@ -59,10 +64,20 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
                 raise
             layout = ""  # the volume was never used
         except transfer.DataExistsError as error:
-            command = shell_command("steer volume delete {} --node {}", volume.name, target.name)
-            raise VolumeError(f"{error}. Delete that copy first: `{command}`") from None
+            advice = await advice_for_place(client, target.name, volume.path)
+            raise VolumeError(f"{error}, so choose another node. {advice}") from None
         await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
     await _delete_original(client, volume, origin, progress)
+
+
+async def advice_for_place(client: AsyncClient, node: str, path: str) -> str:
+    """Say what to do with the unclaimed data at a path on a node."""
+    with suppress(ApiError):
+        listing = await list_volumes(client, node)
+        for volume in listing.volumes:
+            if volume.path == path and volume.status in UNCLAIMED:
+                return advice_for(listing, volume)
+    return "That data may be the newest copy: see `steer volume list`"
 
 
 async def resume(
@@ -97,7 +112,7 @@ def moved_from(document: Document) -> str:
 async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Progress) -> str:
     """Copy the data to a node, and return its layout there."""
     # Opening the export first shows that the original exists.
-    async with transfer.exported(client, volume.node, [volume.document], unused=True) as export:
+    async with transfer.exported(client, volume.node, [volume.document], unused=True, wants_lineage=True) as export:
         if earlier_target := annotations_of(volume.document).get(local.COPIED_TO, "").partition("/")[0]:
             await _own_copy(client, volume, earlier_target)
             try:  # pods may have changed the original since, so that copy cannot be used
@@ -114,7 +129,9 @@ async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Prog
                 yield chunk
 
         progress.begin(f"moving {volume.claim or volume.name} from {volume.node} to {target}")
-        return await transfer.import_volume(client, target, volume.document, archive(), progress, overwrite=False)
+        return await transfer.import_volume(
+            client, target, volume.document, archive(), progress, overwrite=False, lineage=export.lineage(volume.name)
+        )
 
 
 async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:
@@ -142,15 +159,29 @@ async def _delete_original(client: AsyncClient, volume: Volume, origin: str, pro
 
 
 async def _delete_copy(client: AsyncClient, volume: Volume, node: str, uid: str, progress: Progress) -> None:
-    """Delete the orphaned copy on a node, unless a PersistentVolume with another UID than `uid` has used it."""
+    """Delete the orphaned copy on a node, unless it may have something that the volume lacks."""
     listing = await list_volumes(client, node)
-    if node in listing.unsearched:
-        raise VolumeError(f"cannot list the volumes of {node}: {listing.unsearched[node]}")
+    if node in listing.gaps:
+        raise VolumeError(f"cannot list the volumes of {node}: {listing.gaps[node]}")
     for copy in listing.volumes:
         if copy.path != volume.path:
             continue
-        if recovery.is_being_erased(copy) or (copy.status == ORPHANED and copy.document.get("uid") in ("", uid)):
+        if recovery.is_being_erased(copy) or (copy.status == ORPHANED and _is_left_over(listing, copy, volume, uid)):
             progress.begin(f"deleting the old copy on {node}")
             await recovery.delete(client, copy)
         elif copy.status == ORPHANED:
-            progress.warn(f"the copy of {volume.name} on {node} is kept, because it was used after the move began")
+            progress.warn(f"the copy of {volume.name} on {node} is kept, because it may have newer data")
+
+
+def _is_left_over(listing: Listing, copy: Volume, volume: Volume, uid: str) -> bool:
+    """Whether an orphan is the redundant copy of a move. Raises VolumeError if the volume's own data is in doubt.
+
+    Agents of earlier versions record no lineage. Then it must be enough that no PersistentVolume with another UID than
+    `uid` has used the copy.
+    """
+    others = copies_of(listing, copy).others
+    kept = next((each for each in others if each.volume.name == volume.name and each.volume.status != ORPHANED), None)
+    if kept is None or kept.volume.presence != Presence.PRESENT:
+        raise VolumeError(f"no other node confirms that it has the data of {volume.name}")
+    is_contained = kept.relation in (Relation.SAME, Relation.NEWER, Relation.UNKNOWN)
+    return is_contained and copy.document.get("uid") in ("", uid)

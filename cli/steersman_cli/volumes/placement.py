@@ -14,7 +14,6 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.volumes import recovery
-from steersman_cli.volumes.listing import MISSING, Volume
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
@@ -22,6 +21,7 @@ from steersman_common.notfound import ignoring
 from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.shell import shell_command
 from steersman_common.volumedata import claim_users
+from steersman_common.volumelisting import MISSING, Volume
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 

@@ -18,18 +18,19 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Node
+from steersman.types import Namespace, Node
+from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_cli.volumes import replacement
-from steersman_cli.volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 from steersman_common import localvolumes as local
 from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
-from steersman_common.trash import PERIOD, TrashedVolume
+from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
+from steersman_common.volumecopies import UNCLAIMED
 from steersman_common.volumedata import DATA_ID, deletion_claim, is_provisioned
+from steersman_common.volumelisting import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"
-UNCLAIMED: Final = (ORPHANED, "Released", "Available")
 POLL_S: Final = 0.2
 WAIT_S: Final = 120.0  # how long to wait for a node; deleting many files is slow
 
@@ -83,7 +84,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     if claim is not None and claim["spec"].get("volumeName") and not _waits_for(claim, volume):
         raise VolumeError(
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
-            "Name a new claim with --claim, or delete that claim first, which deletes its data"
+            "Name a new claim with --claim"
         )
     sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
     if not any(sizes):
@@ -124,12 +125,7 @@ def _waits_for(claim: Document, volume: Volume) -> bool:
 async def delete(client: AsyncClient, volume: Volume) -> None:
     """Delete an unclaimed volume with its data, bypassing the trash. Raises ApiError, VolumeError."""
     if not is_being_erased(volume):
-        namespace, _, claim = volume.claim.partition("/")
-        advice = (
-            f". Delete the claim first: {shell_command('steer delete pvc {}', claim, namespace=namespace)}"
-            if volume.status == "Bound"
-            else ""
-        )
+        advice = f". {await _how_to_release(client, volume)}" if volume.status == "Bound" else ""
         _check_unclaimed(volume, f"Only trashed, orphaned and released volumes can be deleted{advice}")
     document = volume.document
     if volume.status == ORPHANED:
@@ -158,6 +154,21 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
         )
         await or_none(client.delete(VOLUMES, name))
     await until(gone, f"{volume.node} has not finished deleting {name}")
+
+
+async def _how_to_release(client: AsyncClient, volume: Volume) -> str:
+    """Advise deleting a volume's claim, unless that would erase the data."""
+    stored = PersistentVolume.from_dict(volume.document)
+    period_s = 0.0
+    with suppress(ApiError):
+        classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
+        settings = await client.get(Namespace, SETTINGS_NAMESPACE)
+        period_s = period_of(stored, classes.get(stored.spec.storage_class_name), settings)
+    if not period_s and stored.spec.persistent_volume_reclaim_policy != "Retain":
+        return "This is the claim's current data. It does not go to the trash, so deleting the claim erases it"
+    namespace, _, claim = volume.claim.partition("/")
+    command = shell_command("steer delete pvc {}", claim, namespace=namespace)
+    return f"Delete the claim first, and {fate_of(stored, period_s)}: {command}"
 
 
 def is_being_erased(volume: Volume) -> bool:
@@ -191,6 +202,8 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     }
     if data_id := orphan.document.get("dataId"):
         annotations[DATA_ID] = data_id
+    if size_mode := orphan.document.get("size"):
+        annotations[local.SIZE] = size_mode
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -284,11 +297,12 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
     await replacement.replace(client, old, new)
 
 
-async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:
-    """Poll until `condition` is true. After `WAIT_S`, raise VolumeError with the text `otherwise`."""
+async def until(condition: Callable[[], Awaitable[bool]], otherwise: str, timeout_s: float = 0) -> None:
+    """Poll until `condition` is true. After `timeout_s` or `WAIT_S`, raise VolumeError with the text `otherwise`."""
+    timeout_s = timeout_s or WAIT_S
     try:
-        async with asyncio.timeout(WAIT_S):
+        async with asyncio.timeout(timeout_s):
             while not await condition():
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
-        raise VolumeError(f"{otherwise} after {WAIT_S:g} s; `steer volume list` shows its state") from None
+        raise VolumeError(f"{otherwise} after {timeout_s:g} s; `steer volume list` shows its state") from None

@@ -63,6 +63,8 @@ class _Call:
         *,
         hold: bool = False,
         spare_bytes: int = 0,
+        wants_lineage: bool = False,
+        lineage: str = "",
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -74,6 +76,8 @@ class _Call:
                     max_freeze_seconds=max_freeze_s,
                     hold=hold,
                     spare_bytes=spare_bytes,
+                    wants_lineage=wants_lineage,
+                    lineage=lineage,
                 )
             )
         )
@@ -121,9 +125,14 @@ class Commit:
 class Export:
     """The archives of some volumes. `live_reason` says why they are not a point-in-time copy; "" if they are."""
 
-    def __init__(self, call: _Call, live_reason: str) -> None:
+    def __init__(self, call: _Call, live_reason: str, lineages: dict[str, str]) -> None:
         self._call = call
         self.live_reason = live_reason
+        self._lineages = lineages
+
+    def lineage(self, volume: str) -> str:
+        """The lineage of a volume's archive; "" if it is unknown."""
+        return self._lineages.get(volume, "")
 
     async def next_archive(self) -> AsyncGenerator[bytes, None]:
         """The archive of the next volume. Raises VolumeError instead of ending if it is incomplete."""
@@ -137,7 +146,13 @@ class Export:
 
 @asynccontextmanager
 async def exported(
-    client: AsyncClient, node: str, volumes: Sequence[Document], *, max_freeze_s: int = 0, unused: bool = False
+    client: AsyncClient,
+    node: str,
+    volumes: Sequence[Document],
+    *,
+    max_freeze_s: int = 0,
+    unused: bool = False,
+    wants_lineage: bool = False,
 ) -> AsyncIterator[Export]:
     """Have a node copy PersistentVolumes at one point in time. Volumes that are `unused` are read without a copy.
 
@@ -145,8 +160,10 @@ async def exported(
     """
     call = _Call(client, node)
     try:
-        ready = await call.start(Start.EXPORT_UNUSED if unused else Start.EXPORT, volumes, max_freeze_s)
-        yield Export(call, ready.live_reason)
+        mode = Start.EXPORT_UNUSED if unused else Start.EXPORT
+        ready = await call.start(mode, volumes, max_freeze_s, wants_lineage=wants_lineage)
+        names = [volume["metadata"]["name"] for volume in volumes]
+        yield Export(call, ready.live_reason, dict(zip(names, ready.lineages, strict=False)))
         await call.receive("exit")  # the node has deleted its copies
     finally:
         call.stream.cancel()
@@ -160,12 +177,13 @@ async def import_volume(
     progress: Progress,
     *,
     overwrite: bool,
+    lineage: str = "",
 ) -> str:
     """Give a volume on a node the contents of an archive, all or nothing. Returns the volume's layout on that node.
 
     Raises ApiError, DataExistsError, VolumeError.
     """
-    async with staged_import(client, node, volume, archive, progress, overwrite=overwrite) as commit:
+    async with staged_import(client, node, volume, archive, progress, overwrite=overwrite, lineage=lineage) as commit:
         return (await commit()).layout
 
 
@@ -179,6 +197,7 @@ async def staged_import(
     *,
     overwrite: bool,
     spare_bytes: int = 0,
+    lineage: str = "",
 ) -> AsyncIterator[Commit]:
     """Unpack an archive beside a volume. The volume changes only if the block calls the function that it gets.
 
@@ -192,7 +211,11 @@ async def staged_import(
     commit = None
     try:
         ready = await call.start(
-            Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume], hold=True, spare_bytes=spare_bytes
+            Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT,
+            [volume],
+            hold=True,
+            spare_bytes=spare_bytes,
+            lineage=lineage,
         )
         if overwrite and not ready.holds and "uid" in volume["metadata"]:
             progress.warn(f"the agent of {node} is too old to keep the replaced data in the trash")

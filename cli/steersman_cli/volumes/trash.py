@@ -10,10 +10,11 @@ from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman.types import Namespace, Node
+from steersman.types import Namespace
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_cli.volumes.listing import Volume, list_trash
+from steersman_cli.volumes.listing import list_trash
 from steersman_cli.volumes.recovery import CLAIMS, VolumeError, matching, suggestion, until
+from steersman_cli.volumes.verification import node_problem
 from steersman_common.durations import days_as_hours, parse_duration
 from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
@@ -27,6 +28,7 @@ from steersman_common.trash import (
     TrashedVolume,
     restore_problem,
 )
+from steersman_common.volumelisting import Volume
 
 KINDS: Final = ("pvc", "persistentvolumeclaim", CLAIMS, "pv", "persistentvolume", "persistentvolumes", "volume")
 
@@ -155,14 +157,6 @@ async def target_namespace(client: AsyncClient, volume: str, name: str, uid: str
 async def _current(client: AsyncClient, trashed: TrashedVolume, namespace: str) -> TrashedVolume | None:
     trash = (volume.trashed for volume in await list_trash(client, namespace))
     return next((current for current in trash if current is not None and current.uid == trashed.uid), None)
-
-
-async def node_problem(client: AsyncClient, volume: Volume) -> str:
-    """Why a volume's node cannot act on it now; "" if it can, or if the user may not know."""
-    try:
-        return "" if not volume.node or (await client.get(Node, volume.node)).ready else f"{volume.node} is not Ready"
-    except ApiError as error:
-        return f"{volume.node} is not in the cluster" if error.reason == "NotFound" else ""
 
 
 async def erase(client: AsyncClient, volume: Volume) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
+from urllib.parse import urlencode
 
 import msgspec
 
@@ -12,13 +13,13 @@ from control.api import audit
 from control.api.context import ApiContext
 from control.api.webhooks import connect
 from control.ca.identity import Caller
-from control.insight.why.inspector import Right, Unchecked
+from control.insight.why.inspector import ListVolumes, Question, Right, Unchecked
 from control.insight.why.source import Source
 from control.transport.duplex import Duplex
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman.v1.streams_pb2 import InspectStart, StreamFrame
-from steersman_common.inspections import RESPONSE_TIMEOUT_S, Question
+from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
+from steersman_common.inspections import RESPONSE_TIMEOUT_S
 
 OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]
 QUESTION_TIMEOUT_S: Final = RESPONSE_TIMEOUT_S + 2
@@ -69,10 +70,9 @@ class AgentLink:
             return Unchecked("the time for asking nodes has run out")
         if node in self._silent:
             return self._silent[node]
-        start = StreamFrame(inspect=InspectStart(node=node, question=msgspec.json.encode(question)))
         try:
             async with asyncio.timeout_at(min(self._deadline, self._loop.time() + QUESTION_TIMEOUT_S)):
-                duplex = await self._open_stream(start)
+                duplex = await self._open_stream(_first_frame(node, question))
                 try:
                     return await _reply(duplex, node)
                 finally:
@@ -81,6 +81,13 @@ class AgentLink:
             return self._silent.setdefault(node, Unchecked(f"node {node} did not answer in time"))
         except ApiError as error:
             return Unchecked(f"node {node} cannot be asked: {error.message}")
+
+
+def _first_frame(node: str, question: Question) -> StreamFrame:
+    if isinstance(question, ListVolumes):
+        query = urlencode({"parent": question.parents}, doseq=True)
+        return StreamFrame(page=PageStart(node=node, path="volumes", query=query))
+    return StreamFrame(inspect=InspectStart(node=node, question=msgspec.json.encode(question)))
 
 
 async def _reply(duplex: Duplex, node: str) -> bytes | Unchecked:

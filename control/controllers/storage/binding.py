@@ -16,7 +16,7 @@ import datetime as dt
 from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
-from control.controllers.storage.claimstatus import sync_status
+from control.controllers.storage.claimstatus import initial_conditions, sync_status
 from control.controllers.storage.provisioning import claim_reference, is_copied, provision
 from control.controllers.storage.volumeview import View
 from control.scheduler.nodeselector import selects
@@ -83,7 +83,7 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
         if COMPLETED not in claim.metadata.annotations:
             plan.add(Patch.of(claim, {"metadata": {"annotations": {COMPLETED: "yes"}}}))
         if claim.status.phase != "Bound":
-            _mark_bound(claim, volume, plan)
+            _mark_bound(claim, volume, now, plan)
         elif is_local(volume) and requested_size(claim) <= size(volume):
             sync_status(claim, volume, view.node, now, plan)
         else:
@@ -112,8 +112,14 @@ def _bind_named_volume(claim: PersistentVolumeClaim, volume: PersistentVolume, d
         plan.add(RecordEvent(reference(claim), WARNING, "StorageClassIgnored", warning))
 
 
-def _mark_bound(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
-    status = {"phase": "Bound", "accessModes": list(volume.spec.access_modes), "capacity": dict(volume.spec.capacity)}
+def _mark_bound(claim: PersistentVolumeClaim, volume: PersistentVolume, now: dt.datetime, plan: Plan) -> None:
+    status: dict[str, Any] = {
+        "phase": "Bound",
+        "accessModes": list(volume.spec.access_modes),
+        "capacity": dict(volume.spec.capacity),
+    }
+    if conditions := initial_conditions(volume, now):
+        status["conditions"] = conditions
     if volume.spec.volume_attributes_class_name:
         status["currentVolumeAttributesClassName"] = volume.spec.volume_attributes_class_name
     plan.add(UpdateStatus.of(claim, status))

@@ -12,9 +12,10 @@ from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common import localvolumes as local
+from steersman_common.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
-OWN_CONDITIONS: Final = (RESIZE_PENDING, *local.PROBLEMS)
+OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, *local.PROBLEMS)
 
 
 def sync_status(
@@ -38,7 +39,7 @@ def sync_status(
     ]
     for kind, message in messages.items():
         since = before[kind].last_transition_time if kind in before else rfc3339(now)
-        conditions.append({"type": kind, "status": "True", "message": message, "lastTransitionTime": since})
+        conditions.append(_condition(kind, message, since))
         if kind in local.PROBLEMS and kind not in before:
             plan.add(RecordEvent(reference(claim), WARNING, kind, message))
     if before.keys() & local.PROBLEMS and not messages.keys() & local.PROBLEMS:
@@ -47,10 +48,28 @@ def sync_status(
     plan.add(UpdateStatus.of(claim, status))
 
 
+def initial_conditions(volume: PersistentVolume, now: dt.datetime) -> list[dict[str, Any]]:
+    """Return the conditions that a claim gets together with the phase Bound, so that no client misses them."""
+    return [_condition(kind, message, rfc3339(now)) for kind, message in _doubts(volume).items()]
+
+
+def _condition(kind: str, message: str, since: str | None) -> dict[str, Any]:
+    return {"type": kind, "status": "True", "message": message, "lastTransitionTime": since}
+
+
+def _doubts(volume: PersistentVolume) -> dict[str, str]:
+    """Return DATA_UNCONFIRMED from a local volume's return from the trash until its node has found the data."""
+    annotations = volume.metadata.annotations
+    had_data = volume.spec.local is not None and {RESTORED_FROM, local.LAYOUT} <= annotations.keys()
+    if had_data and local.ACTUAL_CAPACITY not in annotations:
+        return {local.DATA_UNCONFIRMED: f"{local.node_of(volume)} has not confirmed that it still has the data"}
+    return {}
+
+
 def _problems(volume: PersistentVolume, node: Node | None) -> dict[str, str]:
     annotations = volume.metadata.annotations
     if node is None and volume.spec.local is not None:
         return {local.DATA_MISSING: local.node_gone_message(volume)}
     if annotations.get(local.PROBLEM) in local.PROBLEMS:
         return {annotations[local.PROBLEM]: annotations.get(local.PROBLEM_MESSAGE, "")}
-    return {}
+    return _doubts(volume)

@@ -215,6 +215,7 @@ def _restored_volume(trashed: TrashedVolume, claim: PersistentVolumeClaim) -> di
         NAMESPACE_UID: trashed.spec.namespace_uid,
         RESTORED_FROM: " ".join(trashed.volume_uids[-REMEMBERED_UIDS:]),
     }
+    annotations.pop(local.ACTUAL_CAPACITY, None)  # so an agent of any version reports on the data, which confirms it
     metadata = {"name": trashed.name, "labels": old.labels, "annotations": annotations, "finalizers": [local.FINALIZER]}
     spec = {**trashed.spec.volume["spec"], "claimRef": claim_reference(claim)}
     return {"apiVersion": "v1", "kind": PersistentVolume.KIND, "metadata": metadata, "spec": spec}

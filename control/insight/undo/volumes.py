@@ -22,7 +22,7 @@ from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step
 from steersman_common import trash
-from steersman_common.localvolumes import PROVISIONED_BY
+from steersman_common.localvolumes import PROVISIONED_BY, node_of
 from steersman_common.shell import shell_command
 from steersman_common.volumedata import SWAPPING
 
@@ -125,6 +125,8 @@ def _reconnect(
     elif volume.deleting or volume.spec.persistent_volume_reclaim_policy == "Delete":
         yield _without_data(entry, f"volume {name} is being erased")
     elif may_patch(timeline) and timeline.key not in plan:
+        if volume.spec.local is not None and (error := _node_error(view, node_of(volume))):
+            yield entry.with_step(error=error)
         step = Step(object=timeline.reference, action="change", fields=("spec.claimRef.uid",))
         yield Inverse(timeline.key, step, volume.uid, patch={"spec": {"claimRef": {"uid": None}}})
     else:
@@ -145,17 +147,26 @@ def _from_trash(
     if problem := trash.restore_problem(trashed, claim, trashed.spec.namespace_uid if is_reassigned else namespace_uid):
         yield _without_data(entry, problem)
         return
-    if not trashed.is_shared and view.get(Node, "", node := trashed.spec.node) is None:
-        yield entry.with_step(error=f"its data is on {node}, which is not in the cluster: see `steer volume list`")
+    if not trashed.is_shared and (error := _node_error(view, trashed.spec.node)):
+        yield entry.with_step(error=error)
     if recreated_namespace is not None and trashed.spec.namespace_uid != namespace_uid:
         step = Step(object=timeline.reference, action="change", fields=("spec.namespaceUID",))
         yield Inverse(timeline.key, step, trashed.uid, patch={"spec": {"namespaceUID": recreated_namespace.uid}})
 
 
+def _node_error(view: View, name: str) -> str:
+    """Return why a local volume's node cannot confirm its data, or ""."""
+    node = view.get(Node, "", name)
+    if not name or (node is not None and node.ready):
+        return ""
+    return f"its data is on {name}, which is not {'Ready' if node else 'in the cluster'}: see `steer volume list`"
+
+
 def _without_data(entry: Inverse, cause: str) -> Inverse:
     reference = entry.step.object
     return entry.with_step(
-        error=f"its data cannot be brought back, so the recreated claim stays Pending: {cause}. Restore a backup with "
+        error=f"its data cannot be brought back, so the recreated claim stays Pending: {cause}. If `steer volume list` "
+        "shows no other copy, restore a backup with "
         f"`{shell_command('steer backup restore --claim {}/{}', reference.namespace, reference.name)}`"
     )
 

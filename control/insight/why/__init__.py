@@ -29,6 +29,7 @@ from control.insight.why import (
     certificates,
     claims,
     clients,
+    copies,
     deletion,
     evidence,
     foreignsettings,
@@ -44,7 +45,6 @@ from control.insight.why import (
     refusals,
     services,
     story,
-    trashed,
     urls,
     workloads,
 )
@@ -96,7 +96,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     if document is None:
         state, absence = absent.examine(view, resource, namespace, name)
         if resource.kind == PersistentVolumeClaim.KIND and isinstance(remedy := absence.remedy, str):
-            advice = trashed.how_to_restore(view, namespace, name, remedy.rstrip("?") or "create it")
+            advice = copies.how_to_restore(view, namespace, name, remedy.rstrip("?") or "create it")
             absence = replace(absence, remedy=advice or remedy)
         return structs.replace(_answer(view, reference, subject, [absence]), state=state)
     key = graph.Key(resource, namespace if resource.namespaced else "", name)
@@ -226,6 +226,8 @@ def _notes(view: View, resource: Resource, document: Document) -> Iterator[Findi
     metadata = document["metadata"]
     if resource.kind == "Pod" and (choice := placement.chosen(view, document)):
         yield choice
+    if resource.kind == PersistentVolumeClaim.KIND:
+        yield from copies.findings(view, PersistentVolumeClaim.from_dict(document))
     writes = view.current_writes(resource, metadata.get("namespace", ""), metadata["name"])
     if writes and writes[-1].kv.create_revision == writes[-1].kv.mod_revision:
         creation = story.story(

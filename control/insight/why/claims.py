@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import capacity, errors, missing, trashed
+from control.insight.why import capacity, copies, errors, missing
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, symptom, waiting, warnings, wrong
 from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
@@ -14,7 +14,7 @@ from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatib
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, node_of
+from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED, PROBLEMS, is_local, node_of
 from steersman_common.references import claim_name, claim_names
 from steersman_common.volumedata import RESTORING
 
@@ -28,7 +28,7 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
         claim = view.get(PersistentVolumeClaim, namespace, name)
         if claim is None:
             if view.is_missing(PersistentVolumeClaim, namespace, name):
-                remedy = trashed.how_to_restore(view, namespace, name, CREATE) or CREATE
+                remedy = copies.how_to_restore(view, namespace, name, CREATE) or CREATE
                 return wrong(STATE, missing.absence(view, "PersistentVolumeClaim", namespace, name), remedy)
             continue
         if claim.deleting:
@@ -50,6 +50,11 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
             continue
         cause, node = f"the volume of its claim {name} is on node {node_name}", view.get(Node, "", node_name)
         if node is None:
+            assert claim is not None
+            if copy := copies.of_lost_claim(view, claim):
+                return f"{cause}, which is not in the cluster, but {copy[0]}", reworded(
+                    copy[1], f"rejoin node {node_name}, or {{}}"
+                )
             return f"{cause}, which is not in the cluster", _or_restore(f"rejoin node {node_name}", namespace, name)
         if node.spec.unschedulable:
             remedy = advise("uncordon the node", "steer uncordon {}", node_name)
@@ -107,7 +112,9 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
     if volume is None:
         from_trash = "if `steer volume list` shows it in this namespace's trash, use `steer volume restore`. Otherwise"
         if view.is_missing(PersistentVolume, "", name):
-            return f"{cause}, which does not exist", reworded(restore, from_trash + " its data is gone: {}")
+            if copy := copies.of_lost_claim(view, claim):
+                return f"{cause}, which does not exist, but {copy[0]}", copy[1]
+            return f"{cause}, which does not exist", reworded(restore, from_trash + " no copy was found: {}")
         return (
             f"{cause}, which was deleted or cannot be bound (you may not read PersistentVolumes)",
             reworded(restore, from_trash + " ask an administrator whether it exists. If it was erased, {}"),
@@ -128,18 +135,25 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
 
 def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain whether a claim has a volume that pods can mount."""
+    problem = next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None)
     if claim.status.phase == "Lost":
-        yield wrong(
-            "has lost its volume",
-            f"PersistentVolume {claim.spec.volume_name} was deleted",
-            _or_restore("create a new claim", claim.namespace, claim.name),
-        )
-    elif problem := next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None):
-        state = "has lost its data" if problem.type == DATA_MISSING else "is not writable"
+        cause = f"PersistentVolume {claim.spec.volume_name} was deleted"
+        remedy = _or_restore("create a new claim", claim.namespace, claim.name)
+        yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
+    elif problem is not None:
+        state = "is missing its data" if problem.type == DATA_MISSING else "is not writable"
         cause = f"PersistentVolumeClaim {claim.name} {state}. {problem.message}"
-        yield Explanation(
+        explanation = Explanation(
             grade=Grade.WRONG, state=state, cause=cause, remedy=capacity.CHECK_DISK, findings=_users(view, claim)
         )
+        if problem.type == DATA_MISSING:
+            volume = view.get(PersistentVolume, "", claim.spec.volume_name)
+            node = f"node {node_of(volume)}" if volume is not None else "its node"
+            absence = f"the data of PersistentVolumeClaim {claim.name} is not available on {node}"
+            explanation = _with_copy(view, claim, explanation, absence)
+        yield explanation
+    elif doubt := next((entry for entry in claim.status.conditions if entry.type == DATA_UNCONFIRMED), None):
+        yield waiting("waits for its data", doubt.message, "if this persists, check that the node is running")
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
         on_node = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
@@ -153,6 +167,14 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     else:
         unbound = _unbound(view, claim)
         yield replace(unbound, fields=unbound.fields or needs(claim.name), findings=warnings(view, claim))
+
+
+def _with_copy(view: View, claim: PersistentVolumeClaim, explanation: Explanation, absence: str) -> Explanation:
+    """Lead to a copy of a claim's missing data instead of a backup, and say where nobody could look for one."""
+    findings = (*explanation.findings, *copies.gaps(view))
+    if copy := copies.of_lost_claim(view, claim):
+        return replace(explanation, cause=f"{absence}, but {copy[0]}", remedy=copy[1], findings=findings)
+    return replace(explanation, findings=findings)
 
 
 def needs(claim: str) -> tuple[Field, ...]:
@@ -241,7 +263,9 @@ def examine_volume(_view: View, volume: PersistentVolume) -> Iterator[Explanatio
                 "is retained with its data",
                 f"its claim {claim} was deleted and its reclaim policy is "
                 f"{volume.spec.persistent_volume_reclaim_policy}",
-                "delete it, or remove spec.claimRef so that another claim can bind to it",
+                advise("to use the data again, adopt the volume", "steer volume adopt {}", volume.name)
+                if is_local(volume)
+                else "to use the data again, remove spec.claimRef so that another claim can bind to it",
             )
         case "Bound":
             yield Explanation(grade=Grade.FINE, state=f"is bound to claim {claim}")

@@ -7,6 +7,7 @@
     responses       get services/proxy          of every backend of the route
     loads, backends none beyond reading the object, but the names of failed lookups need `may_exec`
     programs' names get nodes/proxy             of that node
+    volumes         get nodes/proxy             of that node
 
 Callers pass objects, never addresses, so that packets go only to a Service with a selector, to its pods, or to a node's own
 proxy. A question that cannot be asked or answered returns `Unchecked`, and a rule then draws no conclusion.
@@ -29,17 +30,25 @@ from steersman_common.inspections import (
     NodeLoad,
     Outcome,
     PodLoad,
-    Question,
     Resolution,
     Response,
     Routing,
     Sockets,
     Url,
 )
+from steersman_common.volumelisting import Disks
 
 MAX_PROXIES: Final = 10  # the most proxies whose configurations are compared
 MAX_CONCURRENT: Final = 16  # questions; more could time out in an agent's queue
 
+
+class ListVolumes(NamedTuple):
+    """Asks for an agent's page `volumes`, which agents of earlier versions have too."""
+
+    parents: tuple[str, ...]
+
+
+Question = inspections.Question | ListVolumes
 Questions = dict[tuple[str, Question], Any]  # by node and question: the type of the reply
 
 
@@ -114,7 +123,7 @@ class Inspector:
         questions: list[tuple[str, Question] | Unchecked] = []
         for pod in pods:
             node = pod.spec.node_name
-            name_programs = owners and self._may_name_programs(node)
+            name_programs = owners and self._may_read_pages(node)
             question = inspections.ListSockets(
                 pod.namespace, pod.name, tuple(ports(pod)), owners, name_programs, connect
             )
@@ -155,6 +164,12 @@ class Inspector:
         replies: list[dict[str, int] | Unchecked] = self._ask([(name, question) for name in nodes], dict[str, int])
         return replies[0] if replies else Unchecked("no ready node can be asked")
 
+    def volumes(self, nodes: Sequence[str], parents: Sequence[str]) -> dict[str, Disks | Unchecked]:
+        """The volumes on each node's disks. `parents` are more directories to search."""
+        denial = NO_LINK if self._link is None else Unchecked("you may not get nodes/proxy")
+        questions = [(node, ListVolumes(tuple(parents))) if self._may_read_pages(node) else denial for node in nodes]
+        return dict(zip(nodes, self._ask(questions, Disks), strict=True))
+
     def may_exec(self, pod: Pod) -> bool:
         return self._denial(Right("create", "pods", "exec", pod.namespace, pod.name)) is None
 
@@ -165,7 +180,7 @@ class Inspector:
         replies = self._ask([(node, question) for node in nodes], Routing)
         routings: dict[str, Routing | Unchecked] = dict(zip(nodes, replies, strict=True))
         for node, routing in routings.items():
-            if isinstance(routing, Routing) and routing.port_taken and self._may_name_programs(node):
+            if isinstance(routing, Routing) and routing.port_taken and self._may_read_pages(node):
                 (routings[node],) = self._ask([(node, msgspec.structs.replace(question, name_programs=True))], Routing)
         return routings
 
@@ -181,7 +196,7 @@ class Inspector:
         denial = self._denial(Right("create", "pods", "exec", client.namespace, client.name))
         return denial or (client.spec.node_name, question)
 
-    def _may_name_programs(self, node: str) -> bool:
+    def _may_read_pages(self, node: str) -> bool:
         return self._denial(Right("get", "nodes", "proxy", "", node)) is None
 
     def _denial(self, right: Right) -> Unchecked | None:

@@ -141,7 +141,7 @@ export function volumeActions({ name: volume, claim: key, status }) {
       command: 'erase-volume',
       dangerous: true,
       typed: claim || volume,
-      caveat: 'This erases the data at once, and cannot be undone.',
+      caveat: 'This erases the data at once, and cannot be undone. It may be the newest copy of that data.',
     },
   ]
 }

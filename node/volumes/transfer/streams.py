@@ -22,7 +22,7 @@ from node.podspec.environment import ConfigError
 from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, inventory, provisioned
+from node.volumes import archives, inventory, lineage, provisioned
 from node.volumes.copies import Check
 from node.volumes.room import Room
 from node.volumes.transfer import export
@@ -30,6 +30,7 @@ from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_common.lineage import Lineage
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_names
 
@@ -153,7 +154,13 @@ class VolumeStreams:
         if pods := self._pods_using(volume):
             raise ConfigError(f"the pod {pods[0].key} uses the volume: stop the pod first")
 
+    def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
+        with provisioned.volume_lock(volume):
+            in_use = start.mode == start.EXPORT and bool(self._pods_using(volume))
+            return lineage.before_copy(volume, in_use=in_use).text
+
     def _export(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
+        lineages = [self._lineage(start, volume) for volume in volumes if start.wants_lineage]
         opened: AbstractContextManager[export.Sources]
         if start.mode == start.EXPORT_UNUSED:
             opened = nullcontext(export.unused(volumes, self._notes))
@@ -164,7 +171,7 @@ class VolumeStreams:
             }
             opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds, self._room)
         with opened as sources:
-            peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason)))
+            peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason, lineages=lineages)))
             for volume, path in zip(volumes, sources.paths, strict=True):
                 digest = hashlib.sha256()
                 with archives.packing(
@@ -204,7 +211,9 @@ class VolumeStreams:
                     raise ConfigError("the import was cancelled, so the volume was not changed")
             self._check_owner(volume)
             try:
-                layout = restore.commit(sealed)
+                with provisioned.volume_lock(volume):  # no pod may write before the lineage is recorded
+                    layout = restore.commit(sealed)
+                    lineage.record(volume, Lineage.parse(start.lineage))
             finally:
                 self._trash.collect_replaced()
         peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))

@@ -14,10 +14,11 @@ from typing import NamedTuple
 from lab import cluster as labs
 from steersman import ApiError, streams
 from steersman.document import Document
-from steersman_cli.volumes.listing import Volume, list_volumes
+from steersman_cli.volumes.listing import list_volumes
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
 from steersman_common.volumedata import SWAPPING
+from steersman_common.volumelisting import Volume
 from tests.e2e.raised import Lab, eventually, pod
 
 # A claim's contents are the label of the last write, or one of these.

@@ -24,9 +24,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, diskimage, freezer, freezing, inventory, replaced, shared, staging
 from node.volumes.transfer import export
 from steersman.types import Node, Pod
-from steersman_cli.volumes.listing import compare
 from steersman_cli.volumes.recovery import affinity
 from steersman_common.localvolumes import LAYOUT
+from steersman_common.volumelisting import compare
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 

@@ -6,7 +6,7 @@ import asyncio
 import datetime as dt
 from collections.abc import Awaitable
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -16,8 +16,10 @@ from steersman_cli.backup.catalog import Manifest
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.apps.package import claims as package_claims
+from steersman_cli.machine import nodepages
 from steersman_cli.volumes import listing, recovery, trash
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_common import volumelisting
 from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman_common.volumedata import data_id, volume_state
@@ -174,7 +176,7 @@ async def test_erasing_does_not_wait_for_a_removed_node(world: Any, fields: dict
 
 async def test_a_bound_volume_is_deleted_through_its_claim(world: Any) -> None:
     await bound_volume(world)
-    (bound,) = listing.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
+    (bound,) = volumelisting.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
     with pytest.raises(VolumeError, match=r"Only trashed.*steer delete pvc data -n shop"):
         await recovery.delete(world.client, bound)
 
@@ -187,7 +189,7 @@ async def test_a_claim_in_another_namespace_is_suggested(world: Any) -> None:
 
 
 async def test_the_prefix_pvc_is_a_kind_unless_it_is_a_namespace(world: Any) -> None:
-    ours, theirs = (listing.Volume(place, TRASHED, "", "", f"{place}/data") for place in ("shop", "pvc"))
+    ours, theirs = (volumelisting.Volume(place, TRASHED, "", "", f"{place}/data") for place in ("shop", "pvc"))
     assert await trash.without_kind(world.client, [ours], "pvc/data", "shop") == "data"
     assert await trash.without_kind(world.client, [theirs], "pvc/data", "shop") == "pvc/data"
     with pytest.raises(VolumeError, match="volume's name"):
@@ -196,10 +198,11 @@ async def test_the_prefix_pvc_is_a_kind_unless_it_is_a_namespace(world: Any) -> 
     assert await trash.without_kind(world.client, [ours], "pvc/data", "shop") == "pvc/data"
 
 
-async def test_restoring_a_backup_mentions_newer_data_in_the_trash(world: Any) -> None:
+async def test_restoring_a_backup_mentions_the_trash_whatever_the_clocks_say(world: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(nodepages, "read", AsyncMock(return_value=(0, "it is off")))
     name = await bound_volume(world)
     await delete(world)
-    for year, claim_name, count in ((1970, "data", 2), (1970, "other", 1), (2999, "data", 0)):
+    for year, claim_name, count in ((1970, "data", 2), (1970, "other", 1), (2999, "data", 2)):
         backup = Mock(objects=[], manifest=Manifest("id", "prod", f"{year}-01-01T00:00:00Z", "0"))
         backup.restic.snapshots.return_value = []
         warnings: list[str] = []
@@ -288,8 +291,8 @@ async def test_a_volume_cannot_return_to_a_node_where_its_copy_was_adopted(world
     name = await bound_volume(world)
     await nodes(world, "n2")
     before = await world.client.get(VOLUMES, name)
-    orphan = listing.Volume(
-        name, listing.ORPHANED, "n2", before["spec"]["local"]["path"], document={"volumeMode": "Filesystem"}
+    orphan = volumelisting.Volume(
+        name, volumelisting.ORPHANED, "n2", before["spec"]["local"]["path"], document={"volumeMode": "Filesystem"}
     )
     await finish(world, recovery.adopt(world.client, orphan, "shop", "copy", "1Gi"))
     with pytest.raises(ApiError, match="choose another node"):

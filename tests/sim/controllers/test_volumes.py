@@ -13,7 +13,8 @@ from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_cli.volumes import listing, recovery
+from steersman_cli.volumes import recovery
+from steersman_common import volumelisting
 from steersman_common.localvolumes import (
     ACTUAL_CAPACITY,
     DISK_FULL,
@@ -182,9 +183,9 @@ async def test_a_claim_shows_what_its_node_reports(world: Any) -> None:
     assert await status_after({}) == ("3Gi", ["DataMissing"])
 
 
-async def listed(world: Any) -> list[listing.Volume]:
+async def listed(world: Any) -> list[volumelisting.Volume]:
     stored, cluster_nodes = [(await world.client.list(kind)).items for kind in ("persistentvolumes", "nodes")]
-    return listing.compare(stored, cluster_nodes, {})
+    return volumelisting.compare(stored, cluster_nodes, {})
 
 
 async def test_accepting_the_loss_of_a_node_keeps_the_claim_and_lets_its_pod_start_elsewhere(world: Any) -> None:

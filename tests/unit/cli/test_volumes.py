@@ -5,8 +5,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_cli.volumes import moving, recovery, removal
-from steersman_cli.volumes.listing import HOSTNAME, Listing, Volume, compare
+from steersman_common.lineage import Lineage
 from steersman_common.localvolumes import DATA_MISSING, PROBLEM
+from steersman_common.volumelisting import HOSTNAME, Disks, Listing, Presence, Volume, compare, join
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
 
@@ -55,7 +56,7 @@ def test_a_volume_that_another_node_sees_too_is_no_orphan_but_an_outdated_copy_i
         ([stored("a", phase="Released", policy="Retain")], [], True),
         ([], [{"path": "/v/a"}], True),
         ([stored("a", phase="Released")], [{"path": "/v/a"}], False),
-        ([stored("a", annotations={PROBLEM: DATA_MISSING})], [], False),
+        ([stored("a", annotations={PROBLEM: DATA_MISSING})], [], True),  # its disk may only be unmounted
     ],
 )
 def test_a_node_with_data_is_not_removed(volumes, on_disk, refused):
@@ -81,6 +82,15 @@ def test_a_claims_name_means_its_own_volume_except_when_deleting(old_node):
         recovery.select([volume("db", phase="Released"), new], "db", "shop", orphans_first=False)
 
 
+async def move_erases(monkeypatch, copy: Volume, **moved) -> bool:
+    """Whether a move to n2 erases this copy on n1."""
+    volume = Volume("v", "Bound", "n2", "/v", **{"presence": Presence.PRESENT, **moved})
+    monkeypatch.setattr(moving, "list_volumes", AsyncMock(return_value=Listing([copy], {}, elsewhere=[volume])))
+    monkeypatch.setattr(moving.recovery, "delete", delete := AsyncMock())
+    await moving._delete_copy(Mock(), volume, "n1", "old", Mock())
+    return delete.called
+
+
 @pytest.mark.parametrize(
     ("status", "path", "uid", "erased"),
     [
@@ -92,8 +102,42 @@ def test_a_claims_name_means_its_own_volume_except_when_deleting(old_node):
     ],
 )
 async def test_a_move_erases_only_its_own_old_copy(monkeypatch, status, path, uid, erased):
-    on_node = Listing([Volume("v", status, "n1", path, document={"uid": uid})], {})
-    monkeypatch.setattr(moving, "list_volumes", AsyncMock(return_value=on_node))
-    monkeypatch.setattr(moving.recovery, "delete", delete := AsyncMock())
-    await moving._delete_copy(Mock(), Volume("v", "Bound", "n2", "/v"), "n1", "old", Mock())
-    assert delete.called == erased
+    assert await move_erases(monkeypatch, Volume("v", status, "n1", path, document={"uid": uid})) == erased
+
+
+@pytest.mark.parametrize(("versions", "erased"), [(("a", "b"), True), (("a",), False), (("a", "c"), False)])
+async def test_a_move_keeps_an_old_copy_that_the_volume_no_longer_contains(monkeypatch, versions, erased):
+    copy = Volume("v", "Orphaned", "n1", "/v", document={"uid": "old"}, lineage=Lineage(("a", "b")))
+    assert await move_erases(monkeypatch, copy, lineage=Lineage(versions, changed=True)) == erased
+
+
+@pytest.mark.parametrize("presence", [Presence.ABSENT, Presence.UNKNOWN])
+async def test_a_move_keeps_the_old_copy_until_the_new_node_confirms_the_data(monkeypatch, presence):
+    with pytest.raises(recovery.VolumeError, match="no other node confirms"):
+        await move_erases(monkeypatch, Volume("v", "Orphaned", "n1", "/v", document={"uid": "old"}), presence=presence)
+
+
+@pytest.mark.parametrize("answer", ["it is not connected", Disks([], {"/v": "the disk of /v is not mounted"})])
+def test_a_node_that_cannot_search_its_disks_is_not_removed(answer):
+    assert "Cannot tell" in removal.refusal("n1", join([], [], NODES, {"n1": answer}).on("n1"), "--flag")
+
+
+def test_a_silent_agent_does_not_keep_a_host_that_the_caller_has_searched():
+    listing = join([], [], NODES, {"n1": "it is not connected"}).on("n1")
+    assert removal.refusal("n1", listing, "--flag", host_has_no_volumes=True) == ""
+
+
+@pytest.mark.parametrize(("own_answer", "refused"), [(Disks([{"path": "/v/a", "uid": "uid-a"}]), False), ("off", True)])
+def test_data_that_two_nodes_show_counts_until_its_own_node_confirms_it(own_answer, refused):
+    answers = {"n1": own_answer, "n2": Disks([{"path": "/v/a", "uid": "uid-a"}])}
+    assert bool(removal.refusal("n2", join([stored("a")], [], NODES, answers).on("n2"), "--flag")) == refused
+
+
+def test_a_copy_without_a_description_is_an_orphan_if_the_volumes_own_data_has_one():
+    listed = compare([stored("a")], NODES, {"n1": [{"path": "/v/a", "uid": "uid-a"}], "n2": [{"path": "/v/a"}]})
+    assert [volume.status for volume in listed] == ["Bound", "Orphaned"]
+
+
+def test_the_disk_of_a_missing_volume_in_another_node_is_an_orphan():
+    listed = compare([stored("a", node="gone")], NODES, {"n2": [{"path": "/v/a", "uid": "uid-a"}]})
+    assert [volume.status for volume in listed] == ["Missing", "Orphaned"]

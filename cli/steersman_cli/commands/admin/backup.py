@@ -105,8 +105,8 @@ def _check_new_name(into: str, *, of_claim: bool) -> None:
         )
 
 
-def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[Document]]:
-    """The claims of the configured cluster under its UID, if there is such a cluster and it responds."""
+def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[Document]] | None:
+    """The claims of the configured cluster under its UID, if there is such a cluster. None if it does not respond."""
 
     async def read(client: AsyncClient) -> dict[str, list[Document]]:
         async with asyncio.timeout(CLAIMS_TIMEOUT_S):
@@ -118,8 +118,8 @@ def _current_claims(session: Session, progress: TransferProgress) -> dict[str, l
     except ConfigError:
         return {}
     except (ApiError, OSError):
-        progress.warn("the cluster's claims cannot be read, so only those in its newest backup count as existing")
-        return {}
+        progress.warn("the cluster's claims cannot be read, so the last copy of every claim is kept")
+        return None
 
 
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
@@ -357,8 +357,9 @@ def prune(session: Session, /, keep: int, dry_run: bool, output: str, **reposito
     """
     with open_repository(**repository) as (restic, progress):
         progress.begin(f"pruning {restic.display_name}")
+        claims = _current_claims(session, progress)
         deleted = pruning.prune(
-            restic, keep, SystemClock().now(), dry_run=dry_run, claims=_current_claims(session, progress)
+            restic, keep, SystemClock().now(), dry_run=dry_run, claims=claims, claims_unknown=claims is None
         )
     if output in DATA_FORMATS:
         print_data(output, {"deleted": deleted, "dryRun": dry_run})

@@ -24,12 +24,13 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import BYTES
-from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash, verification
-from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
-from steersman_common.notfound import or_none
+from steersman_cli.volumes import hints, moving, placement, recovery, removal, replacement, trash, verification
+from steersman_cli.volumes.listing import list_trash, list_volumes
 from steersman_common.shell import shell_command
-from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TRASHED
+from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
+from steersman_common.volumecopies import UNCLAIMED, copies_of
 from steersman_common.volumedata import data_id
+from steersman_common.volumelisting import MISSING, Listing, Volume
 
 NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 
@@ -48,9 +49,7 @@ def volume() -> None:
 
 def _listing(session: Session, node: str) -> Listing:
     listing = session.run(lambda client: list_volumes(client, node))
-    print_warnings(
-        f"{name} was not searched for orphaned volumes: {reason}" for name, reason in listing.unsearched.items()
-    )
+    print_warnings(f"{name} was not searched for orphaned volumes: {reason}" for name, reason in listing.gaps.items())
     return listing
 
 
@@ -67,10 +66,6 @@ def _visible_listing(session: Session, node: str, *, warn_of_namespace: bool = F
     if warn_of_namespace and session.explicit_namespace:
         print_warnings(["-n does not filter this list: it shows the volumes of all namespaces"])
     return listing
-
-
-def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
-    return _select_from(_listing(session, node), name, session.namespace, orphans_first=orphans_first)
 
 
 def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
@@ -100,7 +95,9 @@ def list_(session: Session, node: str, output: str) -> None:
     listing = _visible_listing(session, node, warn_of_namespace=True)
     volumes = [*listing.volumes, *listing.trash]
     if output in DATA_FORMATS:
-        print_data(output, {"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
+        print_data(
+            output, {"volumes": [hints.report(listing, entry) for entry in volumes], "unsearchedNodes": listing.gaps}
+        )
         return
     if not volumes:
         click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
@@ -108,16 +105,8 @@ def list_(session: Session, node: str, output: str) -> None:
     columns = ["name", "status", "claim", "node", "capacity", *(("deleted", "expires") if listing.trash else ())]
     rows = [[entry.to_dict().get(column) or "-" for column in columns] for entry in volumes]
     print_rows([[column.upper() for column in columns], *rows])
-    hints = {
-        TRASHED: "Trashed: bring the data back with `steer volume restore NAME`, or erase it with `steer volume delete NAME`. "
-        "Time during which the cluster is off or suspended delays the expiry.",
-        ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
-        MISSING: "Missing: bring back the disk or node, run `steer backup restore --claim CLAIM`, "
-        "or start empty with `steer volume accept-loss NAME`.",
-    }
-    for status, hint in hints.items():
-        if any(entry.status == status for entry in volumes):
-            print_line(hint, err=True)
+    for hint in hints.for_listing(listing):
+        print_line(hint, err=True)
 
 
 def _size(context: click.Context, parameter: click.Parameter, text: str) -> str:
@@ -140,7 +129,9 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
     Examples:
       steer volume adopt pvc-3f2a --claim data -n shop
     """
-    selected = _select(session, name, node, orphans_first=True)
+    listing = _listing(session, node)
+    selected = _select_from(listing, name, session.namespace, orphans_first=True)
+    verification.check_confirmed(listing, selected)
     namespace, _, previous = selected.claim.rpartition("/")
     if session.explicit_namespace or not namespace:
         namespace = session.namespace
@@ -171,6 +162,8 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
 
     The claim is created in the volume's namespace. An administrator can choose another namespace with -n.
 
+    Exit code 1: the claim was not created, or the volume's node has not confirmed that it still has the data.
+
     \b
     Examples:
       steer volume restore data -n shop
@@ -185,14 +178,16 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
                 session.namespace if session.explicit_namespace else source.rpartition("/")[0] or session.namespace
             )
             if done := await trash.already_restored(client, source, namespace, claim):
+                await verification.await_confirmation(client, *done.claim.split("/"))
                 return done, done.claim
         selected = trash.select(trashed, source, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
-        if problem := await trash.node_problem(client, selected):
-            message = f"{problem}, so pods cannot use the data until that node is back"
-            if await or_none(client.get("nodes", selected.node)) is None:
-                raise recovery.VolumeError(f"the claim {key} was created, but {message}. See `steer volume list`")
-            print_warnings([message])
+        if problem := await verification.node_problem(client, selected):
+            raise recovery.VolumeError(
+                f"the claim {key} was created, but {problem}, so pods cannot use the data until that node is back. "
+                "See `steer volume list`"
+            )
+        await verification.await_confirmation(client, *key.split("/"))
         return selected, key
 
     selected, key = session.run(work)
@@ -243,6 +238,8 @@ def trash_(session: Session, period: str | None, output: str) -> None:
 def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
     """Erase the data of a trashed, orphaned or released volume at once. This cannot be undone.
 
+    The prompt says when this copy may be the newest.
+
     \b
     Examples:
       steer volume delete pvc-3f2a
@@ -250,12 +247,13 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
     listing = _visible_listing(session, node)
     if recovery.matching(listing.trash, name, session.namespace):
         session.run(lambda client: trash.check_no_live_claim(client, name, session.namespace))
-        unclaimed = [entry for entry in listing.volumes if entry.status in recovery.UNCLAIMED]
+        unclaimed = [entry for entry in listing.volumes if entry.status in UNCLAIMED]
         selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
     else:
         selected = _select_from(listing, name, session.namespace, orphans_first=True)
-    if selected.trashed or selected.status in recovery.UNCLAIMED:
+    if selected.trashed or selected.status in UNCLAIMED:
         place = f"{selected.path} on {selected.node or 'the shared storage'}"
+        print_warnings(filter(None, [copies_of(listing, selected).warning]))
         confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
     session.run(lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
     print_outcome(output, {"volume": selected.name, "node": selected.node}, f"volume/{selected.name} deleted")
@@ -280,7 +278,9 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
         return recovery.is_named(document, [name], session.namespace)
 
     session.run(lambda client: replacement.resume(client, is_named))
-    selected = _select(session, name, "", orphans_first=False)
+    listing = _listing(session, "")
+    selected = _select_from(listing, name, session.namespace, orphans_first=False)
+    print_warnings(hints.other_copies(listing, selected) if selected.status == MISSING else ())
     node = session.run(lambda client: recovery.accept_loss(client, selected, target))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     print_outcome(output, {"volume": selected.name, "claim": selected.claim, "node": node}, text)
@@ -313,7 +313,8 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         resumed = session.run(lambda client: moving.resume(client, names, session.namespace, source, progress))
     if resumed and not target:
         target = resumed[0].node
-    volumes = _listing(session, source).volumes
+    listing = _listing(session, source)
+    volumes = listing.volumes
 
     async def move_all(client: AsyncClient) -> dict[str, list[dict[str, str]]]:
         selected = [
@@ -322,7 +323,9 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         nodes = {node.name: node for node in (await client.list(Node)).items}
         if source:
             placement.ready_node(nodes, source)
-            selected = at_risk(volumes)
+            if source in listing.unsearched and not volumes:
+                raise recovery.VolumeError(f"cannot list the volumes of {source}: {listing.unsearched[source]}")
+            selected = [entry for entry in volumes if not entry.is_being_deleted]
         sources = {entry.node for entry in selected}
         others = {name: node for name, node in nodes.items() if name not in sources}
         node = placement.ready_node(nodes, target or placement.schedulable(others)[0])
@@ -336,7 +339,9 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
             for entry in selected:
                 report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
                 try:
-                    if entry.node != node.name:
+                    if entry.node == node.name:
+                        verification.check_confirmed(listing, entry)
+                    else:
                         await moving.move(client, entry, node, progress)
                     result["moved" if entry.node != node.name else "unchanged"].append(report)
                 except recovery.VolumeError as error:
@@ -361,20 +366,22 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
 @volume.command("check-removal")
 @click.argument("node")
 @click.option("--override-hint", default=NO_HINT, hidden=True)
+@click.option("--host-has-no-volumes", is_flag=True, hidden=True)  # the playbook has searched the host
 @format_option
 @click.pass_obj
-def check_removal(session: Session, node: str, override_hint: str, output: str) -> None:
+def check_removal(session: Session, node: str, override_hint: str, host_has_no_volumes: bool, output: str) -> None:
     """Check whether a node's disk can be erased without losing volumes.
 
-    The exit code is 1 if data would be lost.
+    The exit code is 1 if data would be lost, including the node's trash. It is also 1 if the node cannot tell, because
+    it is off or deleted, or a disk is not mounted.
 
     \b
     Examples:
       steer volume check-removal node-1
     """
-    listing = _listing(session, node)
-    print_warnings(removal.trash_warnings(listing))
-    refusal = removal.refusal(node, listing, "" if override_hint == NO_HINT else override_hint)
+    listing = session.run(lambda client: list_volumes(client, node))
+    override = "" if override_hint == NO_HINT else override_hint
+    refusal = removal.refusal(node, listing, override, host_has_no_volumes=host_has_no_volumes)
     if output in DATA_FORMATS:
         print_data(output, {"node": node, "removable": not refusal, "message": refusal})
     else:

@@ -24,6 +24,7 @@ from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
+from steersman_cli.volumes.verification import await_confirmation
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
@@ -120,7 +121,7 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
 
 
 async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
-    """Wait until the recreated claims are bound to their former volumes."""
+    """Wait until the recreated claims are bound to their former volumes, and their nodes have found the data."""
     for about in (step.object for step in result.steps if step.action == "create"):
         if about.kind != PersistentVolumeClaim.KIND:
             continue
@@ -135,6 +136,10 @@ async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
             raise click.ClickException(
                 f"change {result.revision} was undone, but the claim {about.name} does not have its data: run `{why}`"
             ) from None
+        try:
+            await await_confirmation(client, about.namespace, about.name)
+        except click.ClickException as error:
+            raise click.ClickException(f"change {result.revision} was undone: {error.message}") from None
 
 
 def with_time_to_simulate(session: Session) -> Session:

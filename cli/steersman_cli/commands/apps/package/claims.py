@@ -15,16 +15,18 @@ from steersman.errors import ApiError
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
-from steersman_cli.volumes import trash
-from steersman_cli.volumes.listing import Volume, list_trash
+from steersman_cli.volumes import trash, verification
+from steersman_cli.volumes.listing import list_trash
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_common.localvolumes import DATA_MISSING
+from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.notfound import or_none
 from steersman_common.savedobjects import core_kind
 from steersman_common.trash import RESTORED_CLAIM
 from steersman_common.volumedata import belongs_to, data_id
+from steersman_common.volumelisting import Volume
 
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
+IGNORE_ADVICE: Final = "To roll back without that data, add --ignore-missing-data"
 # If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
 OWNS_VOLUME_NAME: Final = {
     "manager": FIELD_MANAGER,
@@ -77,6 +79,8 @@ async def _problem(client: AsyncClient, claim: Document, earlier: Volume | None)
     status = claim["status"]
     if status["phase"] == "Lost" or any(entry["type"] == DATA_MISSING for entry in status.get("conditions", ())):
         return "its data is missing; see `steer volume list`"
+    if any(entry["type"] == DATA_UNCONFIRMED for entry in status.get("conditions", ())):
+        return "its node has not confirmed the data"
     if earlier is None or earlier.trashed is None or belongs_to(old := earlier.trashed.spec.volume, claim):
         return ""
     with suppress(ApiError):  # the claim has no volume, or the user may not read it
@@ -131,15 +135,25 @@ async def restore_claims(
             problem = await _problem(client, claim, earlier)
         elif earlier is not None:
             deleted.append((earlier, manifest["metadata"]))
-            problem = await trash.node_problem(client, earlier)
+            problem = await verification.node_problem(client, earlier)
         else:
             problem = "" if manifest["spec"].get("volumeName") else await _whereabouts(client, namespace, name)
         problems += [f"claim {name}: {problem}"] if problem else []
     if problems and not ignore_missing:
-        advice = "To roll back without that data, add --ignore-missing-data"
-        raise VolumeError("\n".join(["the release was not rolled back, because data is missing:", *problems, advice]))
+        raise VolumeError(
+            "\n".join(["the release was not rolled back, because data is missing:", *problems, IGNORE_ADVICE])
+        )
     print_warnings(problems)
     for volume, metadata in deleted:
         namespace, name = (await trash.restore(client, volume, "", metadata["name"], metadata)).split("/")
         await client.patch(CLAIMS, name, {"metadata": {"managedFields": [OWNS_VOLUME_NAME]}}, namespace)
+        try:
+            await verification.await_confirmation(client, namespace, name)
+        except VolumeError as error:
+            if not ignore_missing:
+                raise VolumeError(
+                    f"the release was not rolled back, because {error.message}\n{IGNORE_ADVICE}"
+                ) from None
+            print_warnings([error.message])
+            continue
         print_line(f"volume/{volume.name} restored from the trash as claim {namespace}/{name}", err=True)

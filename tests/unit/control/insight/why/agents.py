@@ -7,8 +7,7 @@ from typing import Any
 
 import msgspec
 
-from control.insight.why.inspector import Right, Unchecked
-from steersman_common.inspections import Question
+from control.insight.why.inspector import Question, Right, Unchecked
 
 
 class Agents:

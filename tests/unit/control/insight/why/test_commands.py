@@ -90,7 +90,11 @@ def test_a_deleted_claim_leads_to_the_trash(world, subject, case, command):
         apiVersion: storage.steersman.io/v1
         kind: TrashedVolume
         metadata: {{name: pvc-1, finalizers: [{FINALIZER}]}}
-        spec: {{namespaceUID: {uid}, volume: {{spec: {{claimRef: {{namespace: default, name: data}}}}}}}}
+        spec:
+          namespaceUID: {uid}
+          volume:
+            metadata: {{name: pvc-1}}
+            spec: {{claimRef: {{namespace: default, name: data}}, local: {{path: /v/pvc-1}}, capacity: {{storage: 1Gi}}}}
     """)
     world.put(pod(on="", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]))
     world.forbidden = {"trashedvolumes"} if case == "team" else set()

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from control.insight.why.inspector import ListVolumes
 from control.views import kinds as views
 from steersman_common import localvolumes as local
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts, waiting
@@ -150,3 +151,39 @@ def test_a_claim_that_names_a_volume_that_does_not_match_gets_the_mismatch() -> 
     spec = {"capacity": {"storage": "1Mi"}}
     world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": spec})
     assert "which does not match: its capacity is 1Mi, less than 200Mi" in texts(world.why(CLAIM, "notes"))
+
+
+def with_missing_data(*on_disk: dict[str, Any]) -> Scene:
+    """A claim whose data is missing on node-2, and what node-1 has on its disk."""
+    world = with_claim(conditions=[{"type": local.DATA_MISSING, "status": "True", "message": "It is missing"}])
+    add_volume(world)
+    on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-2"]}]}
+    spec = {"local": {"path": "/v/v"}, "capacity": {"storage": "1Gi"}}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [on_node]}}
+    world.change("PersistentVolume", "v", spec=spec, metadata={"annotations": {local.SELECTED_NODE: "node-2"}})
+    world.put(node("node-1"))
+    world.put(node("node-2", ready=False))
+    world.agents.replies[ListVolumes] = {"volumes": list(on_disk)}
+    return world
+
+
+def test_missing_data_leads_to_its_copy_on_another_node() -> None:
+    answer = with_missing_data({"path": "/v/v", "uid": "later", "claim": "default/notes"}).why(CLAIM, "notes")
+    assert "node node-1 has a copy" in answer.cause
+    assert "steer volume adopt v --node=node-1 --claim notes-v-node-1 -n default" in answer.remedy
+
+
+def test_missing_data_names_the_nodes_that_were_not_searched() -> None:
+    assert "not searched for a copy: node-2, because it is not Ready" in texts(with_missing_data().why(CLAIM, "notes"))
+
+
+def test_nodes_are_searched_only_for_a_user_who_may_read_their_pages() -> None:
+    world = with_missing_data({"path": "/v/v", "uid": "later", "claim": "default/notes"})
+    world.agents.forbidden.add("nodes/proxy")
+    assert "you may not get nodes/proxy" in texts(world.why(CLAIM, "notes"))
+    assert not world.agents.asked
+
+
+def test_a_claim_that_does_not_exist_leads_to_its_orphaned_data() -> None:
+    world = with_missing_data({"path": "/v/w", "uid": "other", "claim": "default/later"})
+    assert "steer volume adopt w --node=node-1 -n default" in world.why(CLAIM, "later").remedy

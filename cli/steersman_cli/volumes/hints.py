@@ -1,0 +1,45 @@
+"""What `steer volume` says about unclaimed and missing data. No hint erases a copy that may be the newest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from steersman_common.trash import TRASHED
+from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of, rescue_advice
+from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
+
+
+def report(listing: Listing, volume: Volume) -> dict[str, Any]:
+    """Return a volume for `-o json`. An unclaimed one has its relation to its claim's current data."""
+    if volume.status not in (*UNCLAIMED, TRASHED):
+        return volume.to_dict()
+    copies = copies_of(listing, volume)
+    relation = relation_of(volume, copies.current.volume) if copies.current else ""
+    return {**volume.to_dict(), "relation": str(relation), "mayBeNewest": bool(copies.why_needed)}
+
+
+def for_listing(listing: Listing) -> Iterator[str]:
+    """Yield the lines below the table of `steer volume list`."""
+    if any(volume.status == TRASHED for volume in listing.trash):
+        yield (
+            "Trashed: bring the data back with `steer volume restore NAME`. "
+            "Time during which the cluster is off or suspended delays the expiry."
+        )
+    for volume in listing.trash:
+        if volume.status == TRASHED and volume.presence == Presence.ABSENT:
+            yield f"Trashed: {volume.node} has no data of {volume.name}."
+    for volume in listing.volumes:
+        if volume.status == ORPHANED:
+            yield f"Orphaned: {advice_for(listing, volume)}."
+    if any(volume.status == MISSING for volume in listing.volumes):
+        yield (
+            "Missing: bring back the disk or node, or use another copy from this list. If there is none, run "
+            "`steer backup restore --claim CLAIM`, or start empty with `steer volume accept-loss NAME`."
+        )
+
+
+def other_copies(listing: Listing, volume: Volume) -> Iterator[str]:
+    """Yield a warning for each unclaimed copy that may have something that a volume lacks."""
+    for copy in copies_of(listing, volume).worth_keeping:
+        yield f"{copy.description}. {rescue_advice(copy.volume)}"

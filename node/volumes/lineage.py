@@ -1,0 +1,76 @@
+"""Keeps the lineage of a volume's data (`steersman_common.lineage`) in its description file (`inventory`).
+
+An agent of an earlier version does not record writes. It rewrites the description of each volume that it serves, and
+so drops the lineage. After a rollback, a lineage is therefore unknown and never wrong.
+
+Shared volumes have no lineage, because no node sees all writes. All functions block.
+"""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import provisioned, shared
+from steersman._files import sync_directory, write_atomically
+from steersman.clock import SystemEntropy
+from steersman_common.lineage import Lineage
+from steersman_common.localvolumes import LOSS_ACCEPTED
+from steersman_common.volumelisting import lineage_in
+
+log = logging.getLogger(__name__)
+
+VERSION_LENGTH: Final = 10
+
+
+def before_write(volume: PersistentVolume) -> None:
+    """Record that a pod may write to a volume. This works even on a full disk. Raises OSError."""
+    with provisioned.volume_lock(volume):
+        lineage = lineage_in(provisioned.read_description(provisioned.path_of(volume)))
+        if LOSS_ACCEPTED in volume.metadata.annotations:
+            record(volume, Lineage())  # the lost data's description may have survived
+        elif lineage.versions and not lineage.changed:
+            record(volume, Lineage(lineage.versions, changed=True))
+
+
+def before_copy(volume: PersistentVolume, *, in_use: bool) -> Lineage:
+    """Return the lineage for a copy that is about to be made. It is unknown if it cannot be recorded.
+
+    The caller holds the volume's lock since it found out whether pods use the volume.
+    """
+    path = provisioned.path_of(volume)
+    if shared.is_shared(volume):
+        return Lineage()
+    try:
+        if not (description := provisioned.read_description(path)):
+            return Lineage()
+        lineage = lineage_in(description).when_copied(SystemEntropy().token(VERSION_LENGTH), in_use=in_use)
+        _write(path, lineage)
+    except OSError as error:
+        log.warning("the copy of volume %s gets no lineage: %s", volume.name, error)
+        return Lineage()
+    return Lineage(lineage.versions)
+
+
+def record(volume: PersistentVolume, lineage: Lineage) -> None:
+    """Set a volume's lineage. If the disk is full, the description is deleted instead. Raises OSError."""
+    path = provisioned.path_of(volume)
+    if shared.is_shared(volume):
+        return
+    with provisioned.volume_lock(volume):
+        try:
+            _write(path, lineage)
+        except OSError:
+            provisioned.description_of(path).unlink(missing_ok=True)
+            sync_directory(path.parent)
+
+
+def _write(path: Path, lineage: Lineage) -> None:
+    description = provisioned.read_description(path)
+    if description and lineage_in(description) != lineage:
+        content = msgspec.json.encode(description | {"lineage": lineage})
+        write_atomically(provisioned.description_of(path), content, durable=True)
