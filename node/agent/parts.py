@@ -58,7 +58,7 @@ from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
 from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
-from node.volumes.inventory import volumes_on_disk
+from node.volumes.inventory import unreadable_directories, volumes_on_disk
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
@@ -328,6 +328,7 @@ class Parts:
             proxy=data_plane.envoy.metrics,
             room=self.room.of_disk,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
+            unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)
         volume_streams = VolumeStreams(

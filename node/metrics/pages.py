@@ -63,6 +63,7 @@ class PageSources:
         volumes: the Summary API's VolumeStats for the claims of a pod ("namespace/name").
         stored: the local volumes on the node's disks, given more directories to search. It may wait for a disk.
         room: what a backup's repository must leave free on the disk with an ID. It may wait for a disk.
+        unreadable: by directory, why `stored` cannot search it.
     """
 
     node: str
@@ -75,6 +76,7 @@ class PageSources:
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
+    unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
 
 
 class Pages:
@@ -104,11 +106,13 @@ class Pages:
             case "configz":
                 return Response(200, JSON, msgspec.json.encode({"kubeletconfig": dict(sources.configuration())}))
             case "volumes":
+                parents = parse_qs(query).get("parent", [])
                 try:
-                    volumes = await in_thread(sources.stored, parse_qs(query).get("parent", []))
+                    volumes = await in_thread(sources.stored, parents)
+                    unreadable = await in_thread(sources.unreadable, parents)
                 except OSError as error:
                     return Response(503, PLAIN, f"{error}\n".encode())
-                return Response(200, JSON, msgspec.json.encode({"volumes": volumes}))
+                return Response(200, JSON, msgspec.json.encode({"volumes": volumes, "unreadable": unreadable}))
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
                 return Response(200, JSON, msgspec.json.encode(room))

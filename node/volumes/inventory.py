@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, shared, staging
+from node.volumes import diskimage, disks, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.localvolumes import DEFAULT_PARENT, LOSS_ACCEPTED, SIZE
@@ -69,15 +69,27 @@ def image_capacity(image: Path, *, block: bool) -> str:
     return quantity.render("storage", image.stat().st_size if block else diskimage.capacity(image))
 
 
+def _directories(notes: Path, class_parents: Iterable[str]) -> list[Path]:
+    return sorted(map(Path, {DEFAULT_PARENT, *_known_parents(notes), *class_parents}))
+
+
+def unreadable_directories(notes: Path, class_parents: Iterable[str]) -> dict[str, str]:
+    """Why some directories may have volumes that `volumes_on_disk` does not find. Raises OSError."""
+    problems = {str(parent): disks.problem(parent, notes) for parent in _directories(notes, class_parents)}
+    return {parent: problem for parent, problem in problems.items() if problem}
+
+
 def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Container[str] = ()) -> list[dict[str, Any]]:
     """The volumes in the default directory, in those that have held volumes, and in `class_parents`. Raises OSError.
 
     The paths in `trashed` are marked, because the reader may have no permission to list the trash.
     """
     paths: set[Path] = set()
-    for parent in map(Path, {DEFAULT_PARENT, *_known_parents(notes), *class_parents}):
-        with suppress(FileNotFoundError, NotADirectoryError):
+    for parent in _directories(notes, class_parents):
+        with suppress(OSError):  # it does not exist, or `unreadable_directories` has it
             paths |= {parent / match[1] for entry in parent.iterdir() if (match := VOLUME_NAME.fullmatch(entry.name))}
+    for parent in {path.parent for path in paths}:
+        disks.remember(parent, notes)
     volumes = []
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted

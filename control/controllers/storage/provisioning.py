@@ -25,6 +25,7 @@ from steersman_common.localvolumes import (
     PROVISIONER,
     SELECTED_NODE,
     SIZE,
+    WATCHED,
     is_local,
     name_on_node,
 )
@@ -150,6 +151,8 @@ def volume_for(
         source = original.spec.local or original.spec.host_path
         assert source is not None
         annotations[COPY_OF] = source.path
+        if original.metadata.annotations.get(SIZE) == WATCHED:  # a clone has its source's layout, and may be as large
+            annotations[SIZE] = WATCHED
     location: dict[str, Any] = {
         "local": {"path": path},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},

@@ -11,19 +11,22 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_cli import main
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, restore
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.admin import backup, volume
 from steersman_cli.images import transfer
 from steersman_common.images.reference import parse
+from steersman_common.volumelisting import Listing
 
 
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
-    """Restores from a backup of 2026-01-02. The repository has backups at `times`."""
+    """Restores from a backup of 2026-01-02. The repository has backups at `times`, which are also their IDs."""
     saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock())
-    volumes = Mock(client=Mock(list=AsyncMock(return_value=[])))
-    volumes.backup.manifest = catalog.Manifest("b", "prod", "2026-01-02", "0", volumes=[saved])
+    volumes = Mock(client=Mock())
+    monkeypatch.setattr(restore, "visible_listing", AsyncMock(return_value=Listing([], {})))
+    monkeypatch.setattr(restore, "newer_data", Mock(return_value=[]))
+    volumes.backup.manifest = catalog.Manifest("2026-01-02", "prod", "2026-01-02", "0", volumes=[saved])
     volumes.backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
     volumes.backup.restic.snapshots.return_value = []
     summaries = [catalog.Summary(time, "prod", time, catalog.COMPLETE, 1, 1, "") for time in times]
