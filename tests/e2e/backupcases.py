@@ -153,7 +153,7 @@ class Cases:
         conditions = eventually(
             lambda: self.lab.client.get("pvc", claim, NAMESPACE)["status"].get("conditions"), "DataMissing"
         )
-        self.backup(*conditions[0]["message"].split("`")[1].split()[2:])
+        self.backup(*conditions[0]["message"].split("`")[3].split()[2:])
         self.has_its_data()
 
     def a_node_with_data_is_retired(self) -> None:
