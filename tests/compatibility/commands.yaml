@@ -2292,6 +2292,7 @@ steer volume adopt --size: {takes: text}
 steer volume adopt -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume adopt <1>: {takes: text, required: true}
 steer volume check-removal: {does: command}
+steer volume check-removal --host-has-no-volumes: {takes: nothing}
 steer volume check-removal --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer volume check-removal --override-hint: {takes: text, default: the flag that deletes volumes}
 steer volume check-removal -o: {takes: choice, choices: [text, json, yaml], default: text}

@@ -789,6 +789,7 @@ steersman.v1.VolumeEnd.layout: 2 string
 steersman.v1.VolumeEnd.replaced: 3 string
 steersman.v1.VolumeEnd.sha256: 1 string
 steersman.v1.VolumesReady.holds: 2 bool
+steersman.v1.VolumesReady.lineages: 10 repeated string
 steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
 steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
@@ -796,11 +797,13 @@ steersman.v1.VolumesStart.Mode.IMPORT: '3'
 steersman.v1.VolumesStart.Mode.IMPORT_OVERWRITE: '4'
 steersman.v1.VolumesStart.Mode.MODE_UNSPECIFIED: '0'
 steersman.v1.VolumesStart.hold: 5 bool
+steersman.v1.VolumesStart.lineage: 11 string
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
 steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
 steersman.v1.VolumesStart.node: 1 string
 steersman.v1.VolumesStart.spare_bytes: 6 uint64
 steersman.v1.VolumesStart.volumes: 2 repeated bytes
+steersman.v1.VolumesStart.wants_lineage: 10 bool
 steersman.v1.WatchEvent.Kind.ADDED: '1'
 steersman.v1.WatchEvent.Kind.BOOKMARK: '4'
 steersman.v1.WatchEvent.Kind.DELETED: '3'

@@ -592,6 +592,7 @@ steersman.localvolumes.ADOPTED: value
 steersman.localvolumes.COPIED_TO: value
 steersman.localvolumes.COPY_OF: value
 steersman.localvolumes.DATA_MISSING: value
+steersman.localvolumes.DATA_UNCONFIRMED: value
 steersman.localvolumes.DEFAULT_PARENT: value
 steersman.localvolumes.DIRECTORY: value
 steersman.localvolumes.DISK_FULL: value
