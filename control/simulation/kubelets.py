@@ -57,11 +57,12 @@ class Placements:
 
 
 class _Write(NamedTuple):
-    """A write of a pod. `status` is the simulated status that it reports."""
+    """A write of a pod. `status` is the simulated status that it reports. `fallback` follows if it is refused."""
 
     key: str
     request: pb.UpdateRequest | pb.DeleteRequest
     status: Document | None = None
+    fallback: pb.DeleteRequest | None = None
 
 
 class Kubelets:
@@ -149,11 +150,12 @@ class Kubelets:
     def _can_act(self, key: str) -> bool:
         assert self._cache is not None
         pod = self._cache.get(*key.split("/"))
-        if pod is None or not pod.spec.node_name:
-            return True  # there is only its state to forget
+        placed = self.placements.pods.get(key)
+        if pod is None or not pod.spec.node_name or (placed is not None and placed.pod.local.uid != pod.uid):
+            return True  # there is state to forget
         if pod.spec.node_name not in self.alive:
             return False
-        return key in self.placements.pods or pod.deleting or self.starts(pod)
+        return placed is not None or pod.deleting or self.starts(pod)
 
     async def run(self) -> None:
         """Act on pods until cancelled."""
@@ -212,14 +214,14 @@ class Kubelets:
 
     def _removal(self, pod: core.Pod, document: Document, status: Document) -> _Write | None:
         """Return the next write for a deleted pod that has stopped: its final status, and then its removal."""
+        request = None
+        if pod.metadata.deletion_grace_period_seconds != 0:  # otherwise only finalizers keep it
+            request = self._client.delete_request(Pod, pod.name, pod.namespace, grace=0, uid=pod.uid)
+            request.options.CopyFrom(agent_options(pod.spec.node_name, pod.metadata.revision))
         if not pod.finished:
             status = final_status(status, pod.status.phase, rfc3339(self._clock.now()))
-            return _Write(pod.key, _status_update(pod, document, status))
-        if pod.metadata.deletion_grace_period_seconds == 0:
-            return None  # only finalizers keep it
-        request = self._client.delete_request(Pod, pod.name, pod.namespace, grace=0, uid=pod.uid)
-        request.options.CopyFrom(agent_options(pod.spec.node_name, pod.metadata.revision))
-        return _Write(pod.key, request)
+            return _Write(pod.key, _status_update(pod, document, status), fallback=request)
+        return _Write(pod.key, request) if request is not None else None
 
     def _place(self, pod: core.Pod) -> Placed:
         node_name = pod.spec.node_name
@@ -262,7 +264,11 @@ class Kubelets:
             if error is None:
                 if placed is not None:
                     placed.reported = write.status
-            elif error.reason not in ("NotFound", "Conflict"):  # after these, the cache reports the newer pod
+            elif error.reason in ("NotFound", "Conflict"):
+                continue  # the cache reports the newer pod
+            elif write.fallback is not None:
+                await self._write([_Write(write.key, write.fallback)])
+            else:
                 log.warning("cannot update the simulated pod %s, will retry: %s", write.key, error.message)
                 asyncio.get_running_loop().call_later(RETRY_S, self._retry, write.key)
 

@@ -37,6 +37,7 @@ class SteeredHost(CheckingHost):
     start_s = 0.05
     init_s = 0.05
     enforces_deadlines = True
+    waits_for_gates = True
 
     def __init__(self, context: ApiContext) -> None:
         super().__init__(context)

@@ -83,8 +83,11 @@ class Nodes:
         self._rule_numbers = itertools.count(1)
         self._tasks: list[asyncio.Task[None]] = []
         member.sessions.heartbeats = _Heartbeats(context)
-        member.sessions.simulate_stream = partial(streams.LogStream, context, self._kubelets)
-        member.webhooks.address_problem = partial(streams.address_problem, context)
+        assert member.handlers.on_warning is not None
+        member.sessions.simulate_stream = partial(
+            streams.open_stream, context, self._kubelets, member.handlers.on_warning
+        )
+        member.webhooks.address_problem = partial(streams.address_problem, context.network)
         for resource in (NODE_METRICS, POD_METRICS):
             context.virtuals[resource.prefix] = streams.NoMetrics()
         self.calls: dict[str, Callable[..., Awaitable[Any]]] = {

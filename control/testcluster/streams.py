@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Callable, Iterable
 from ipaddress import ip_address, ip_network
 from typing import Final
 
-from control.api.context import ApiContext
+from control.api.context import ApiContext, ClusterNetwork
 from control.api.metrics.resource import Documents
+from control.api.rest.responses import NODE_SIMULATED
 from control.api.selection import Selection
 from control.api.virtual import Virtual
 from control.ca.identity import Caller
-from control.sessions.streams import Target
+from control.sessions.streams import METHODS, Target
 from control.simulation.kubelets import Kubelets
 from control.simulation.pods.container import LogLine, Run
 from control.testcluster.setup import LOAD_BALANCER_RANGE, NODE_RANGE
 from steersman.clock import rfc3339_micro
 from steersman.document import Document
-from steersman.errors import bad_request
+from steersman.errors import ApiError, Cause, bad_request
 from steersman.types.core import Pod
 from steersman.v1.streams_pb2 import ExitStatus, LogsRequest, StreamFrame
 from steersman_common.kubelet.streams import RefusedError, log_instance, log_start, log_stream, no_previous_instance
@@ -32,7 +33,6 @@ OPERATIONS: Final = {  # by the first frame of a stream
     "dial": "connect to pod {pod}",
     "page": "fetch a page from node {node}",
     "volumes": "transfer the volumes of node {node}",
-    "inspect": "run checks on node {node}",
 }
 FRAME_BYTES: Final = 32 << 10  # as the agent's
 
@@ -41,9 +41,8 @@ def needs_real_nodes(operation: str) -> str:
     return f"cannot {operation}: this test cluster's nodes are simulated, and no container runs. {HOW_TO_SWITCH}"
 
 
-def address_problem(context: ApiContext, host: str) -> str:
+def address_problem(network: ClusterNetwork, host: str) -> str:
     """Return why the member must not connect to a host, or "". Simulated addresses lead to the machine's network."""
-    network = context.network
     ranges = (network.cluster_cidr, network.service_cidr, NODE_RANGE, LOAD_BALANCER_RANGE)
     try:
         is_simulated = any(ip_address(host) in ip_network(cidr) for cidr in ranges)
@@ -62,16 +61,27 @@ class NoMetrics(Virtual):
         raise bad_request(needs_real_nodes("measure resource usage"))
 
 
+def open_stream(context: ApiContext, kubelets: Kubelets, warn: Callable[[str, str], None], target: Target) -> LogStream:
+    """Serve a log, and raise ApiError for any other stream.
+
+    A refusal is also passed to `warn` for the test's report, because clients that forward ports hide their errors.
+    """
+    kind = target.start.WhichOneof("frame") or ""
+    if kind == "inspect":
+        raise bad_request("it is simulated")  # completes a sentence of `steer why`
+    if kind != "logs":
+        message = needs_real_nodes(OPERATIONS[kind].format(pod=target.pod, node=target.node))
+        warn(METHODS[kind], message)
+        raise ApiError("BadRequest", message, causes=[Cause(NODE_SIMULATED, message)])
+    if target.node not in kubelets.alive:
+        raise target.not_connected
+    return LogStream(context, kubelets, target)
+
+
 class LogStream:
     """A `Duplex` with a simulated container's log."""
 
     def __init__(self, context: ApiContext, kubelets: Kubelets, target: Target) -> None:
-        """Raises ApiError if the stream is not a log, or if its node is lost."""
-        kind = target.start.WhichOneof("frame") or ""
-        if kind != "logs":
-            raise bad_request(needs_real_nodes(OPERATIONS[kind].format(pod=target.pod, node=target.node)))
-        if target.node not in kubelets.alive:
-            raise target.not_connected
         self._context = context
         self._kubelets = kubelets
         self._frames = self._serve(target.start.logs)

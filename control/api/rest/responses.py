@@ -30,6 +30,7 @@ WARNING_LIMIT: Final = 256  # characters per warning, if they do not all fit
 WARNINGS_LIMIT: Final = 4096  # characters in all warnings together, which is as much as proxies allow
 INTERACTIVE_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
 CACHE_CONTROL: Final = "no-cache, private"
+NODE_SIMULATED: Final = "NodeSimulated"  # the cause of an error about a stream that a test cluster cannot serve
 
 
 class Response:
@@ -38,9 +39,10 @@ class Response:
     Attributes:
         body: as the headers describe it.
         needs_compression: whether it is to be compressed before it is sent.
+        phrase: replaces the usual text in the status line of a refused upgrade.
     """
 
-    __slots__ = ("body", "headers", "needs_compression", "status")
+    __slots__ = ("body", "headers", "needs_compression", "phrase", "status")
 
     def __init__(
         self, body: bytes, headers: CIMultiDict[str], status: int = 200, *, needs_compression: bool = False
@@ -50,6 +52,7 @@ class Response:
         self.headers = headers
         self.status = status
         self.needs_compression = needs_compression
+        self.phrase: str | None = None
 
     async def compress(self) -> None:
         """Compress the body in a thread."""
@@ -59,7 +62,7 @@ class Response:
 
     def response(self) -> web.Response:
         """Convert to aiohttp's response type."""
-        return web.Response(body=self.body, status=self.status, headers=self.headers)
+        return web.Response(body=self.body, status=self.status, reason=self.phrase, headers=self.headers)
 
 
 def document(body: Any, status: int = 200, *, indent: bool = False) -> Response:
@@ -89,6 +92,8 @@ def of_error(error: ApiError, request: Request | None = None, query: Mapping[str
         response = of_status(request, query or {}, status, representation, error.code)
     if error.retry_after and error.reason != "ServiceUnavailable":
         response.headers["Retry-After"] = str(error.retry_after)
+    if any(cause.reason == NODE_SIMULATED for cause in error.causes):
+        response.phrase = error.message  # WebSocket clients show only the status line
     return response
 
 

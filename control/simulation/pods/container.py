@@ -178,7 +178,8 @@ class SimulatedContainer:
         else:
             has_readiness = not self._ephemeral and (not self._init or is_sidecar(spec))
             local.ready = has_readiness and behavior.ready
-            if not behavior.ready and not self._probe_failed and spec.readiness_probe is not None:
+            is_explained = spec.readiness_probe is None and behavior.run_s < math.inf  # by its exit
+            if not behavior.ready and not self._probe_failed and not is_explained:
                 self._event(step, "Unhealthy", "Readiness probe failed: the test has made it fail", warning=True)
             self._probe_failed = not behavior.ready
 

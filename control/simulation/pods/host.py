@@ -41,11 +41,13 @@ class Host:
         start_s: the time that a pod's sandbox takes.
         init_s: the time that an init container runs.
         enforces_deadlines: whether pods fail after their activeDeadlineSeconds.
+        waits_for_gates: whether readiness gates count. Otherwise the controllers that open them are assumed to.
     """
 
     start_s = 0.0
     init_s = 0.0
     enforces_deadlines = False
+    waits_for_gates = False
 
     def __init__(self, clock: Clock) -> None:
         self.clock = clock

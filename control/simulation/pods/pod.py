@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from control.simulation.pods.container import SimulatedContainer
 from control.simulation.pods.host import Host, PodEvent, Step
 from steersman.clock import rfc3339
@@ -70,7 +72,10 @@ class SimulatedPod:
 
     def status(self, step: Step) -> Document:
         """Return the PodStatus after a step."""
-        return pod_status(step.pod, self.local, host_ip=self._host_ip, now=step.timestamp)
+        pod = step.pod
+        if pod.spec.readiness_gates and not step.host.waits_for_gates:
+            pod = replace(pod, spec=replace(pod.spec, readiness_gates=()))
+        return pod_status(pod, self.local, host_ip=self._host_ip, now=step.timestamp)
 
     def _warn(self, step: Step, reason: str, message: str) -> None:
         """Record a warning, unless it is empty or has just been recorded."""

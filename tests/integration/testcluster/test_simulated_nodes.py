@@ -2,26 +2,21 @@
 
 from __future__ import annotations
 
+import ssl
+from contextlib import closing
+from http.client import HTTPSConnection
+
 import pytest
 
+from control.api.context import ClusterNetwork
+from control.testcluster.streams import address_problem
 from steersman import ApiError
 from steersman.testing import local_cluster
 from steersman.types import Deployment, Event, Job, Node, Pod, Service
 from tests.support.patience import PATIENCE_S
 
 SWITCH = "--steersman-lab"
-
-
-@pytest.fixture(scope="module")
-def started():
-    with local_cluster(system_pod=True) as cluster:
-        yield cluster
-
-
-@pytest.fixture
-def cluster(started):
-    yield started
-    started.reset()
+CONFIG_MAP_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
 
 
 def pod_spec(container=None, **spec):
@@ -75,12 +70,30 @@ def config_map(name):
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
 
 
+def register_webhook(cluster, client_config, rule=CONFIG_MAP_RULE):
+    webhook = {
+        "name": "check.example.com",
+        "clientConfig": client_config,
+        "rules": [rule],
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    cluster.client.create({**kind, "metadata": {"name": "check"}, "webhooks": [webhook]})
+
+
 def log(cluster, **options):
     return list(cluster.client.logs("web", **options))
 
 
-def test_system_pod_is_ready_from_the_start(cluster):
-    assert [pod.ready for pod in cluster.client.list(Pod, "kube-system")] == [True]
+@pytest.fixture(scope="module")
+def with_system_pod():
+    with local_cluster(system_pod=True) as cluster:
+        yield cluster
+
+
+def test_system_pod_is_ready_from_the_start(with_system_pod):
+    assert [pod.ready for pod in with_system_pod.client.list(Pod, "kube-system")] == [True]
 
 
 def test_deployment_rolls_to_a_new_image(cluster):
@@ -203,12 +216,30 @@ def test_followed_log_ends_with_the_container(cluster):
     assert list(lines) == []
 
 
-def test_reset_brings_a_saved_pod_back(started):
-    (before,) = started.client.list(Pod, "kube-system")
-    started.crash_pod(before.name, "kube-system")
-    started.reset()
-    started.print_log(before.name, "kube-system", text="running again")
-    assert started.client.get(Pod, before.name, "kube-system").status == before.status
+def test_reset_brings_a_saved_pod_back(with_system_pod):
+    cluster = with_system_pod
+    (before,) = cluster.client.list(Pod, "kube-system")
+    cluster.crash_pod(before.name, "kube-system")
+    cluster.reset()
+    cluster.print_log(before.name, "kube-system", text="running again")
+    assert cluster.client.get(Pod, before.name, "kube-system").status == before.status
+
+
+def test_pod_is_deleted_even_if_its_final_status_is_refused(cluster):
+    create_pod(cluster)
+    wait_for_pod(cluster)
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["pods/status"]}
+    register_webhook(cluster, {"url": "https://127.0.0.1:1/"}, rule)
+    cluster.client.delete(Pod, "web", wait=True, timeout=PATIENCE_S)
+    assert not cluster.client.list(Pod, "default")
+
+
+def test_status_that_the_test_writes_is_kept(cluster):
+    create_pod(cluster, restartPolicy="Never")
+    wait_for_pod(cluster)
+    cluster.client.patch(Pod, "web", {"status": {"phase": "Succeeded"}}, subresource="status")
+    cluster.simulate_pods("default", ready=False)
+    assert cluster.client.get(Pod, "web").status.phase == "Succeeded"
 
 
 def test_pods_of_a_lost_node_are_ready_again_when_it_returns(cluster):
@@ -251,14 +282,26 @@ def test_webhook_in_a_simulated_pod_says_how_to_switch(cluster):
         "endpointslices", "default", labels="kubernetes.io/service-name=web", timeout=PATIENCE_S
     )
     next(event for event in slices if "'ready': True" in str(event.object))
-    webhook = {
-        "name": "check.example.com",
-        "clientConfig": {"service": {"namespace": "default", "name": "web"}},
-        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}],
-        "sideEffects": "None",
-        "admissionReviewVersions": ["v1"],
-    }
-    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
-    cluster.client.create({**kind, "metadata": {"name": "check"}, "webhooks": [webhook]})
+    register_webhook(cluster, {"service": {"namespace": "default", "name": "web"}})
     with pytest.raises(ApiError, match=SWITCH):
         cluster.client.create(config_map("checked"))
+
+
+@pytest.mark.parametrize(
+    ("host", "is_refused"),
+    [("10.244.0.2", True), ("10.96.0.9", True), ("192.0.2.1", True), ("web.default.svc", True), ("127.0.0.1", False)],
+)
+def test_simulated_addresses_count_as_unreachable(host, is_refused):
+    assert (SWITCH in address_problem(ClusterNetwork(), host)) == is_refused
+
+
+def test_refused_websocket_has_the_advice_in_its_status_line(cluster):
+    create_pod(cluster)
+    wait_for_pod(cluster)
+    pki = cluster.kubeconfig.parent / "pki"
+    tls = ssl.create_default_context(cafile=pki / "ca.crt")
+    tls.load_cert_chain(pki / "kubernetes-admin.crt", pki / "kubernetes-admin.key")
+    with closing(HTTPSConnection(cluster.server.removeprefix("https://"), context=tls)) as connection:
+        headers = {"Connection": "Upgrade", "Upgrade": "websocket"}
+        connection.request("GET", "/api/v1/namespaces/default/pods/web/exec?command=ls&stdout=true", headers=headers)
+        assert SWITCH in connection.getresponse().reason

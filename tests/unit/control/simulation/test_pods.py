@@ -21,6 +21,7 @@ class Scene(Host):
     """One pod, whose containers behave as `behaviors` says by their names."""
 
     enforces_deadlines = True
+    waits_for_gates = True
 
     def __init__(self, behaviors: dict[str, Behavior] | None = None, **spec: Any) -> None:
         self.manual_clock = ManualClock()
@@ -144,6 +145,12 @@ def test_new_image_restarts_the_container():
 def test_readiness_gate_keeps_the_pod_unready():
     status = Scene(readinessGates=[{"conditionType": "example.com/registered"}]).run()
     assert condition(status, "Ready") == ("False", "ReadinessGatesNotReady")
+
+
+def test_forecast_assumes_that_readiness_gates_open():
+    scene = Scene(readinessGates=[{"conditionType": "example.com/registered"}])
+    scene.waits_for_gates = Host.waits_for_gates
+    assert condition(scene.run(), "Ready") == ("True", "")
 
 
 def test_deadline_fails_the_pod():
