@@ -1,7 +1,7 @@
 """The pytest plug-in: the fixture `steersman_cluster`, and its options. See docs/guides/testing.md.
 
 pytest loads this module in every project where Steersman is installed. So it imports the rest of Steersman only when a
-test asks for a cluster, and its hooks work with pytest 7 too.
+test asks for a cluster, and its hooks work with pytest 6.2 too.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 REAL_PODS = "steersman_real_pods"
 SWITCHES = "--steersman-lab=NAME or --steersman-kubeconfig=PATH"
-_IS_RESET = pytest.StashKey[bool]()
+
+_reset_tests: set[pytest.Item] = set()  # the running test, once the cluster has been reset for it
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -30,7 +31,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="PATH",
         help="Use the current context of this kubeconfig instead of a simulated cluster.",
     )
-    parser.addini("steersman_manifests", "Files and directories to install in the cluster, such as CRDs.", type="paths")
+    parser.addini("steersman_manifests", "Files and directories to install in the cluster, such as CRDs.", type="args")
     parser.addini("steersman_nodes", "Number of simulated nodes.", default="1")
     parser.addini("steersman_system_pod", "Run a simulated pod in kube-system.", type="bool", default=False)
 
@@ -106,7 +107,8 @@ def _uses_real_cluster(config: pytest.Config) -> bool:
 def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
     from steersman import testing  # noqa: PLC0415
 
-    manifests = config.getini("steersman_manifests")
+    base = config.inipath.parent if config.inipath else config.rootpath
+    manifests = [base / path for path in config.getini("steersman_manifests")]
     if lab := config.getoption("steersman_lab"):
         return testing.existing_cluster(name=lab, manifests=manifests)
     if kubeconfig := config.getoption("steersman_kubeconfig"):
@@ -122,13 +124,13 @@ def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
 
 def _reset_around(test: pytest.Item, cluster: Cluster) -> None:
     """Reset the cluster now, and after the teardown of the test's later fixtures. A second call does nothing."""
-    if _IS_RESET in test.stash:
+    if test in _reset_tests:
         return
 
     def reset_afterwards() -> None:
-        del test.stash[_IS_RESET]  # other plug-ins run a test again
+        _reset_tests.remove(test)
         cluster.reset()
 
     cluster.reset()
-    test.stash[_IS_RESET] = True
+    _reset_tests.add(test)
     test.addfinalizer(reset_afterwards)

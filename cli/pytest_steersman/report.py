@@ -60,6 +60,8 @@ def _explanation(cluster: Cluster) -> str:
     """Return what `steer why` prints for each object that is not healthy. An error must not hide the test's failure."""
     try:
         cluster._check_running()  # noqa: SLF001
+        if not cluster._is_steersman:  # noqa: SLF001
+            return ""
         namespaces = tuple(cluster._namespaces)  # noqa: SLF001
         return cluster.client.call(lambda api: _explain_problems(api, namespaces))
     except Exception as error:

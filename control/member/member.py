@@ -265,8 +265,8 @@ class Member:
         self.webhooks = WebhookClient(self.context, self._dial_pod, client_certificate)
         self._aggregation = Aggregation(self.context, self.webhooks)
         self._custom_resources = CustomResources(self.context, self._converter)
-        self._policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, self.webhooks))
-        self.context.dynamic_admission.append(self._policies)
+        self.policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, self.webhooks))
+        self.context.dynamic_admission.append(self.policies)
 
     def _build_metrics(self) -> None:
         config, clock = self.config, self.clock
@@ -332,7 +332,7 @@ class Member:
             authority=self._authority,
             authentication=self._authentication,
             aggregation=self._aggregation,
-            policies=self._policies,
+            policies=self.policies,
             metrics_cache=self.metrics_cache,
             prometheus=self._prometheus,
             backup_schedule=self._backup_schedule.lead,
@@ -457,7 +457,7 @@ class Member:
         await self._link.close()
         await self.webhooks.close()
         self.handlers.simulations.close()
-        self._policies.close()
+        self.policies.close()
         if self._auditor is not None:
             self._auditor.close()
         log.info("member %s stopped", self.config.name)

@@ -26,8 +26,8 @@ SWITCH_S = 0.001
 MALLOC = ((memory.M_ARENA_MAX, memory.ARENAS), (memory.M_TRIM_THRESHOLD, 64 << 20), (memory.M_MMAP_THRESHOLD, 32 << 20))
 
 
-def run(data_dir: Path, main: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that starts a member, and then calls `finish_startup`."""
+def run(data_dir: Path | None, main: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that starts a member, and then calls `finish_startup`. `data_dir` is for the watchdog."""
     # Imported here, so that `steer-control pki` and `--help` respond at once.
     from control.watchdog import WATCHDOG  # noqa: PLC0415
     from steersman_common.eventloop import EventLoop  # noqa: PLC0415

@@ -15,7 +15,6 @@ import shutil
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Mapping
-from pathlib import Path
 from typing import IO, Any, Final
 
 import msgspec
@@ -39,7 +38,7 @@ def main() -> None:
     settings, parent = msgspec.json.decode(sys.argv[1], type=Settings), int(sys.argv[2])
     replies = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=1 << 16)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # stray output must not corrupt the replies
-    process.run(Path(settings.directory) / "data", _run(settings, parent, replies))
+    process.run(None, _run(settings, parent, replies))  # the watchdog would write outside of the directory
 
 
 async def _run(settings: Settings, parent: int, replies: IO[bytes]) -> None:

@@ -11,20 +11,31 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from control.api.messages import uid_of, unstamped
+from control.api.rest.aggregation import MANAGED
 from control.registry import codec
 from control.registry.custom.definitions import DEFINITIONS
+from control.registry.kinds.apiregistration import API_SERVICES
 from control.registry.kinds.core import NAMESPACES
-from control.store.interface import Cause, Delete, KeyValue, Put, Store, Txn
+from control.store.interface import Cause, Check, Delete, KeyValue, Put, Store, Txn
 from steersman.errors import ApiError
 
 State = Mapping[str, KeyValue]
 
 CAUSE: Final = Cause(0, "test-cluster-reset")
-MAX_ROUNDS: Final = 20  # a round is repeated if something was written meanwhile
+FLUSH: Final = Txn((Check("/", 0),))  # changes nothing, but is applied after the writes that are under way
+MAX_ROUNDS: Final = 100  # a round is repeated if something was written meanwhile
 
 
 def take(store: Store) -> State:
-    return {kv.key: kv for kv in store.present("").kvs}
+    return {kv.key: kv for kv in store.present("").kvs if not _is_derived(kv)}
+
+
+def _is_derived(kv: KeyValue) -> bool:
+    """Whether this is an APIService that the leader keeps for a served API. It writes them one by one, at any time."""
+    if not kv.key.startswith(API_SERVICES.prefix):
+        return False
+    document = codec.decode_stored(kv.value)
+    return MANAGED in (document["metadata"].get("labels") or {}) and not document["spec"].get("service")
 
 
 async def restore(store: Store, saved: State, after_writing: Callable[[], None]) -> None:
@@ -34,9 +45,8 @@ async def restore(store: Store, saved: State, after_writing: Callable[[], None])
     """
     changes = difference(take(store), saved)
     for _ in range(MAX_ROUNDS):
-        await store.commit([Txn((change,), CAUSE) for change in changes])
+        await store.commit([*(Txn((change,), CAUSE) for change in changes), FLUSH])
         after_writing()
-        await store.barrier()
         changes = difference(take(store), saved)
         if not changes:
             return

@@ -80,9 +80,10 @@ class Watchdog:
         self._inside = False
         self._first_tick = (0, 0.0, 0)  # the section number, CPU time and resident memory at a section's first tick
 
-    def start(self, data_dir: Path) -> None:
-        """Load the strikes and start the timers. Call it on the main thread."""
-        self._strikes.open(data_dir)
+    def start(self, data_dir: Path | None) -> None:
+        """Load the strikes and start the timers. Call it on the main thread. Without `data_dir`, strikes stay in memory."""
+        if data_dir is not None:
+            self._strikes.open(data_dir)
         signal.signal(signal.SIGPROF, self._tick)
         signal.siginterrupt(signal.SIGPROF, False)
         signal.setitimer(signal.ITIMER_PROF, TICK_S, TICK_S)

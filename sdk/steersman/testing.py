@@ -31,7 +31,7 @@ from steersman._testing.cluster import Cluster as Cluster  # noqa: PLC0414 - exp
 from steersman._testing.cluster import NotSimulatedError as NotSimulatedError  # noqa: PLC0414
 from steersman._testing.cluster import existing_cluster as existing_cluster  # noqa: PLC0414
 from steersman._testing.cluster import local_cluster as local_cluster  # noqa: PLC0414
-from steersman._testing.process import servers as _servers
+from steersman._testing.process import require_servers as _require_servers
 from steersman.client import AsyncClient
 from steersman.controller import _simulated
 from steersman.deprecation import renamed_names
@@ -130,7 +130,9 @@ def simulated_cluster(
     Raises:
         RuntimeError: the servers are not installed.
     """
-    steersman_servers = _servers()
+    _require_servers()
+    import steersman_servers  # noqa: PLC0415 - only this needs them
+
     caller = {"user": "test", "groups": ["system:masters"]}
     settings = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
     start = json.dumps(settings).encode()

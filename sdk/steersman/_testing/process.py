@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,18 +22,26 @@ from steersman.v1 import objects_pb2 as pb
 
 START_TIMEOUT_S: Final = 300.0  # a start takes seconds, but many may compete for one CPU
 LOG_LINES: Final = 30  # shown when the process fails
+# These are meant for the code under test. They would slow the cluster down, or turn its warnings into errors.
+DEBUG_VARIABLES: Final = (
+    "COVERAGE_",
+    "COV_CORE_",
+    "PYTHONASYNCIODEBUG",
+    "PYTHONDEVMODE",
+    "PYTHONTRACEMALLOC",
+    "PYTHONWARNINGS",
+)
 
 
-def servers() -> Any:
-    """Return the module `steersman_servers`. Raises RuntimeError if only the client is installed."""
-    try:
-        import steersman_servers  # noqa: PLC0415 - the client-only installation lacks it
-    except ImportError:
+def require_servers() -> str:
+    """Return the file of the module `steersman_servers`. Raises RuntimeError if only the client is installed."""
+    spec = find_spec("steersman_servers")
+    if spec is None or spec.origin is None:
         raise RuntimeError(
             "test clusters need Steersman's servers, but only the client is installed: run `pip install .` in a "
-            "clone of the repository"
-        ) from None
-    return steersman_servers
+            "clone of Steersman's repository"
+        )
+    return spec.origin
 
 
 class ClusterProcess:
@@ -41,7 +50,15 @@ class ClusterProcess:
     def __init__(self, settings: Settings) -> None:
         if os.name == "nt":
             raise RuntimeError("a test cluster cannot run on Windows: use WSL 2, or the kubeconfig of another cluster")
-        command = servers().command("test-cluster", msgspec.json.encode(settings).decode(), str(os.getpid()))
+        # As `steersman_servers.command`. Importing that would hide a project's own packages, such as `control` or `node`.
+        command = [
+            sys.executable,
+            require_servers(),
+            "test-cluster",
+            msgspec.json.encode(settings).decode(),
+            str(os.getpid()),
+        ]
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(DEBUG_VARIABLES)}
         self.log = Path(settings.directory) / "member.log"
         self._lock = threading.Lock()
         self._calls = 0
@@ -51,7 +68,7 @@ class ClusterProcess:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
-                env=os.environ | {"TMPDIR": settings.directory},
+                env=environment | {"TMPDIR": settings.directory},
                 start_new_session=True,
             )
 

@@ -9,6 +9,8 @@ from steersman.testing import Cluster
 from tests.support.testclusters import definition, named, run_pytest
 
 TESTS = """
+    import sys
+
     import pytest
 
     POD = {"nodeSelector": {"beta.kubernetes.io/os": "plan9"}, "containers": [{"name": "web", "image": "web"}]}
@@ -37,6 +39,9 @@ TESTS = """
     def test_clean(settings, steersman_clean_cluster):
         names = {item["metadata"]["name"] for item in steersman_clean_cluster.client.list("configmaps", "default")}
         assert names == {"kube-root-ca.crt", "settings"}
+
+    def test_imports(steersman_cluster):
+        assert "steersman_servers" not in sys.modules
 
     def test_steers(steersman_cluster):
         steersman_cluster.reset()
@@ -68,6 +73,10 @@ def test_the_configured_manifests_are_installed(output: str):
 
 def test_the_reset_comes_before_the_fixtures_that_are_listed_first(output: str):
     assert "PASSED test_it.py::test_clean" in output
+
+
+def test_the_servers_packages_do_not_hide_those_of_the_project(output: str):
+    assert "PASSED test_it.py::test_imports" in output
 
 
 def test_a_test_that_needs_real_pods_is_skipped(output: str):

@@ -1,6 +1,7 @@
 """The process of a test cluster, and `steer test-cluster`: nothing is left when their parent ends."""
 
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -46,14 +47,16 @@ def test_a_cluster_and_its_directory_go_when_the_parent_is_killed(parent: tuple[
         wait_until(lambda: not kubeconfig.parent.exists() and not is_listening(server), "the end of the cluster")
 
 
-def test_a_command_gets_the_cluster_and_its_exit_code_is_kept(tmp_path: Path):
-    script = '"$@" get namespace default -o name; exit 7'
+def test_a_command_gets_the_cluster_and_an_interrupt_and_leaves_no_file(tmp_path: Path):
+    script = 'trap "exit 7" INT; "$@" get namespace default -o name; while sleep 0.1; do :; done'
     environment = os.environ | {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "KUBECONFIG": str(tmp_path / "mine")}
     command = [*STEER, "test-cluster", "--", "sh", "-c", script, "sh", *STEER]
 
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True) as steer:
+        answer = steer.stdout.readline()
+        steer.send_signal(signal.SIGINT)
 
-    assert (done.returncode, done.stdout, list(tmp_path.iterdir())) == (7, "namespace/default\n", [])
+    assert (answer, steer.returncode, list(tmp_path.iterdir())) == ("namespace/default\n", 7, [])
 
 
 def test_a_failed_start_shows_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):

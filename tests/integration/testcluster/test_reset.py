@@ -5,7 +5,7 @@ from itertools import islice
 import pytest
 
 from steersman import ApiError
-from steersman.testing import Cluster
+from steersman.testing import Cluster, local_cluster
 from tests.support.patience import PATIENCE_S
 from tests.support.testclusters import definition, named
 
@@ -92,3 +92,19 @@ def test_a_deleted_built_in_object_returns(cluster: Cluster):
     cluster.reset()
 
     assert cluster.client.get("gatewayclasses", "steersman")
+
+
+def test_work_that_was_under_way_in_the_saved_state_is_finished_after_a_reset():
+    with local_cluster() as cluster:
+        with cluster.namespace() as namespace:
+            cluster.simulate_pods(namespace, stop_seconds=1)
+            cluster.client.create(named("Pod", "web", spec=POD_SPEC), namespace=namespace)
+            cluster.client.wait("pods", "web", "Ready", namespace, timeout=PATIENCE_S)
+            cluster.client.create(named("Deployment", "web", "apps/v1", spec=WEB))
+        cluster.save()
+        cluster.client.wait_for_deletion("namespaces", namespace, timeout=PATIENCE_S)
+
+        cluster.reset()
+
+        cluster.client.wait_for_deletion("namespaces", namespace, timeout=PATIENCE_S)
+        assert cluster.client.wait_for_rollout("deployments", "web", timeout=PATIENCE_S)["status"]["readyReplicas"] == 3

@@ -5,7 +5,10 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import sys
 import time
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import click
@@ -77,7 +80,12 @@ def _run(cluster: Cluster, command: tuple[str, ...], parent: int) -> int:
         process = subprocess.Popen(command, env=cluster.env)
     except OSError as error:
         raise click.ClickException(f"cannot run {command[0]}: {error.strerror}") from None
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the terminal sends it to the command too
+
+    def interrupt(*_: object) -> None:
+        if not _is_in_foreground():  # otherwise the terminal has sent Ctrl-C to the command too
+            process.send_signal(signal.SIGINT)
+
+    signal.signal(signal.SIGINT, interrupt)
     signal.signal(signal.SIGTERM, lambda *_: process.terminate())
     while os.getppid() == parent:
         try:
@@ -87,3 +95,10 @@ def _run(cluster: Cluster, command: tuple[str, ...], parent: int) -> int:
         return code if code >= 0 else SIGNALLED - code
     process.terminate()
     return 1
+
+
+def _is_in_foreground() -> bool:
+    if sys.platform != "win32":
+        with suppress(OSError), Path("/dev/tty").open("rb") as terminal:
+            return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
+    return False

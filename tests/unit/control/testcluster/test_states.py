@@ -1,10 +1,10 @@
 """A store returns to a saved state through new revisions."""
 
-import asyncio
-
 import pytest
 
+from control.api.rest.aggregation import MANAGED
 from control.registry import codec
+from control.registry.kinds.apiregistration import API_SERVICES
 from control.store.interface import Delete, Put, Txn
 from control.store.local import LocalStore
 from control.testcluster import states
@@ -80,12 +80,40 @@ async def test_a_value_that_is_no_object_returns_unchanged():
     assert store.peek("/allocations/nodeports/30000").value == b"shop/web"
 
 
+@pytest.mark.parametrize(("service", "is_deleted"), [(None, False), ({"name": "metrics"}, True)])
+async def test_only_the_api_services_of_local_apis_are_left_to_the_leader(service: dict | None, is_deleted: bool):
+    key = f"{API_SERVICES.prefix}v1.example.com"
+    document = {"metadata": {"labels": {MANAGED: "true"}}, "spec": {"service": service}}
+
+    events = await events_of_reset([], [Put(key, *codec.encode(document))])
+
+    assert (("deleted", key) in events) == is_deleted
+
+
+class BusyStore(LocalStore):
+    """Another client's write is always ahead of the next `writes` commits."""
+
+    writes = 0
+
+    async def commit(self, txns):
+        if self.writes:
+            self.writes -= 1
+            await super().commit([Txn((put(f"{KEY}-{self.writes}"),))])
+        return await super().commit(txns)
+
+
+async def test_a_write_that_was_under_way_is_undone_too():
+    store = BusyStore()
+    store.writes = 1
+
+    await states.restore(store, {}, lambda: None)
+
+    assert (store.revision, states.take(store)) == (2, {})
+
+
 async def test_a_writer_that_undoes_every_reset_is_reported():
-    class ContestedStore(LocalStore):
-        async def barrier(self) -> int:
-            await write(self, put(KEY))
-            await asyncio.sleep(0)
-            return self.revision
+    store = BusyStore()
+    store.writes = states.MAX_ROUNDS
 
     with pytest.raises(ApiError, match=f"a client keeps changing {KEY}"):
-        await states.restore(ContestedStore(), {}, lambda: None)
+        await states.restore(store, {}, lambda: None)
