@@ -32,10 +32,12 @@ MEMBER = "control-1"
 FEATURE_GATES = (
     # Off in 1.34, but part of the API that Steersman serves.
     "ContainerRestartRules=true",
+    "ContainerStopSignals=true",
     "DRAConsumableCapacity=true",
     "DeploymentReplicaSetTerminatingReplicas=true",
     "EnvFiles=true",
     "HPAConfigurableTolerance=true",
+    "HPAScaleToZero=true",
     "HostnameOverride=true",
     "ImageVolume=true",
     "MaxUnavailableStatefulSet=true",
@@ -45,6 +47,8 @@ FEATURE_GATES = (
     # Needs a newer etcd than conda-forge has.
     "SizeBasedListCostEstimate=false",
 )
+# Only their fields are needed, and not their controllers.
+API_FEATURE_GATES = ("ClusterTrustBundleProjection=true", "CrossNamespaceVolumeDataSource=true", "SELinuxMount=true")
 
 
 def enter_closed_network() -> None:
@@ -105,7 +109,7 @@ def kubernetes(directory: Path, *, controllers: bool = True, service_cidrs: str 
         start("etcd", f"--data-dir={directory}/etcd", "--unsafe-no-fsync")
         start(
             "kube-apiserver",
-            gates,
+            ",".join((gates, *API_FEATURE_GATES)),
             f"--etcd-servers={ETCD}",
             f"--secure-port={KUBERNETES_PORT}",
             "--advertise-address=192.0.2.9",

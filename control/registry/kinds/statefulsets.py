@@ -124,6 +124,8 @@ def _validate_unavailable(rolling: Mapping[str, Any], errors: ErrorList) -> None
     validate_count(path, value, errors)
     if is_zero(value):
         errors.invalid(path, value, "cannot be 0")
+    with errors.stricter():
+        validate_share(path, value, errors)
 
 
 def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorList) -> None:

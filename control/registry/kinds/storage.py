@@ -62,9 +62,15 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
     _validate_parameters(document.get("parameters", {}), errors)
     errors.one_of("reclaimPolicy", document["reclaimPolicy"], ("Delete", "Retain"))
     errors.one_of("volumeBindingMode", document["volumeBindingMode"], ("Immediate", "WaitForFirstConsumer"))
-    for index, term in enumerate(document.get("allowedTopologies", ())):
+    _validate_topologies(document.get("allowedTopologies", ()), errors)
+
+
+def _validate_topologies(terms: Any, errors: ErrorList) -> None:
+    seen = set()
+    for index, term in enumerate(terms):
+        path, labels = f"{at('allowedTopologies', index)}.matchLabelExpressions", {}
         for position, requirement in enumerate(term.get("matchLabelExpressions", ())):
-            requirement_path = at(f"{at('allowedTopologies', index)}.matchLabelExpressions", position)
+            requirement_path = at(path, position)
             key, values = requirement.get("key", ""), requirement.get("values", ())
             errors.format(f"{requirement_path}.key", key, formats.qualified_name(key))
             if not values:
@@ -72,6 +78,15 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
             for value_index, value in enumerate(values):
                 if value in values[:value_index]:
                     errors.duplicate(at(f"{requirement_path}.values", value_index), value)
+            if key in labels:
+                with errors.stricter():
+                    errors.duplicate(f"{requirement_path}.key", key)
+            labels[key] = frozenset(values)
+        topology = frozenset(labels.items())
+        if not topology or topology in seen:  # Kubernetes counts a term without expressions as a duplicate
+            with errors.stricter():
+                errors.duplicate(path, "")
+        seen.add(topology)
 
 
 def _class_warnings(document: Document, _old: Document | None) -> list[str]:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
+from control.registry.kinds.pods.security import containers_of
 
 SOURCES: Final = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 ENV_FIELDS: Final = (
@@ -77,6 +78,22 @@ def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorLis
     for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", formats.no_backsteps)):
         value = reference.get(name, "")
         errors.required_format(f"{path}.{name}", value, check)
+
+
+def validate_file_volumes(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Check that variables from files name emptyDir volumes of the pod."""
+    for container_path, container in containers_of(spec, path):
+        for index, variable in enumerate(container.get("env", ())):
+            if "fileKeyRef" not in variable.get("valueFrom", ()):
+                continue
+            name = variable["valueFrom"]["fileKeyRef"].get("volumeName", "")
+            name_path = f"{at(f'{container_path}.env', index)}.valueFrom.fileKeyRef.volumeName"
+            volume = next((volume for volume in spec.get("volumes", ()) if volume.get("name") == name), None)
+            with errors.stricter():
+                if volume is None:
+                    errors.not_found(name_path, name)
+                elif "emptyDir" not in volume:
+                    errors.invalid(name_path, name, "referenced volume must be of type emptyDir")
 
 
 def validate_env_from(sources: Any, path: str, errors: ErrorList) -> None:

@@ -79,6 +79,10 @@ def _validate_node_term(term: Mapping[str, Any], path: str, errors: ErrorList, *
             )
         if key != "metadata.name":
             errors.invalid(f"{item_path}.key", key, "not a valid field selector key")
+            continue
+        with errors.stricter():
+            for value_index, value in enumerate(values):
+                errors.format(at(f"{item_path}.values", value_index), value, formats.dns_subdomain(value))
 
 
 def _values(requirement: Mapping[str, Any]) -> list[str]:

@@ -42,6 +42,24 @@ def validate_resources(
         _validate_claims(resources["claims"], f"{path}.claims", claims, errors)
 
 
+def validate_pod_resources(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Validate a pod's overhead, and its own requests and limits. `path` is that of the spec."""
+    if "overhead" in spec:
+        with errors.stricter():
+            validate_resources({"limits": spec["overhead"]}, f"{path}.overhead", errors)
+    if "resources" not in spec:
+        return
+    resources, path = spec["resources"], f"{path}.resources"
+    validate_resources(resources, path, errors)
+    with errors.stricter():
+        if spec.get("os", {}).get("name") == "windows":
+            errors.forbidden(path, "may not be set for a windows pod")
+        for kind in ("limits", "requests"):
+            for name in resources.get(kind, ()):
+                if name == "ephemeral-storage" or "/" in name:  # validate_resources has refused the other names
+                    errors.unsupported(keyed(f"{path}.{kind}", name), name, ("cpu", HUGE_PAGES, "memory"))
+
+
 def validate_pod_level(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Check that a pod's own requests and limits cover those of its containers. `path` is that of the spec."""
     pod_level, path = spec.get("resources", {}), f"{path}.resources"

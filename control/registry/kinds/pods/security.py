@@ -17,6 +17,7 @@ ID_MAX: Final = (1 << 31) - 1  # the highest user or group ID
 SYSCTL_MAX: Final = 253  # characters
 LISTS: Final = ("initContainers", "containers", "ephemeralContainers")
 _sysctl = re.compile(r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?").fullmatch
+_windows_user = re.compile(r'(?![. ]*$)[^"/:;|=,+*?<>@\[\]\x00-\x1f\x7f]+').fullmatch
 
 # Fields that exist on one operating system only.
 _NOT_WINDOWS_POD: Final = (
@@ -71,6 +72,10 @@ def validate_pod_security(spec: Mapping[str, Any], path: str, errors: ErrorList)
         for name, error_name in (("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")):
             if spec.get(name):
                 errors.forbidden(f"{path}.{error_name}", "when `hostUsers` is false")
+        for container_path, container in containers_of(spec, path):
+            if container.get("volumeDevices"):
+                with errors.stricter():
+                    errors.forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
     _validate_host_process(spec, path, errors)
 
 
@@ -100,10 +105,16 @@ def validate_os(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
         errors.unsupported(f"{path}.os", name, ("linux", "windows"))
 
 
-def _contexts(spec: Mapping[str, Any], path: str) -> Iterator[tuple[str, Context]]:
+def containers_of(spec: Mapping[str, Any], path: str) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield the path and the fields of every container in a pod spec."""
     for kind in LISTS:
         for index, container in enumerate(spec.get(kind, ())):
-            yield at(f"{path}.{kind}", index), container.get("securityContext", {})
+            yield at(f"{path}.{kind}", index), container
+
+
+def _contexts(spec: Mapping[str, Any], path: str) -> Iterator[tuple[str, Context]]:
+    for container_path, container in containers_of(spec, path):
+        yield container_path, container.get("securityContext", {})
 
 
 def _validate_ids(context: Context, names: tuple[str, ...], path: str, errors: ErrorList) -> None:
@@ -146,6 +157,10 @@ def _validate_windows(context: Context, path: str, errors: ErrorList) -> None:
             options["runAsUserName"],
             "runAsUserName cannot contain more than one backslash",
         )
+    elif (user := options.get("runAsUserName")) and not _windows_user(user.rpartition("\\")[2]):
+        with errors.stricter():
+            detail = 'must name a user, not only periods or spaces, and without the characters "/:;|=,+*?<>@[]'
+            errors.invalid(f"{field_path}.runAsUserName", user, detail)
 
 
 def _validate_host_process(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:

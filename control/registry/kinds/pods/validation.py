@@ -8,10 +8,12 @@ from typing import Any
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import RESTART_POLICIES, validate_containers
+from control.registry.kinds.pods.environment import validate_file_volumes
 from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
 from control.registry.kinds.pods.lifecycle import APPARMOR, MIRROR
 from control.registry.kinds.pods.placement import validate_placement
-from control.registry.kinds.pods.resources import validate_resources
+from control.registry.kinds.pods.profiles import validate_agreement, validate_seccomp_annotations
+from control.registry.kinds.pods.resources import validate_pod_resources
 from control.registry.kinds.pods.security import LISTS, validate_os, validate_pod_security
 from control.registry.kinds.pods.volumes import validate_volumes
 from control.registry.metadata import validate_annotations, validate_labels
@@ -51,6 +53,8 @@ def validate_new_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
         validate_ephemeral_containers(spec, errors)
     if spec.get("nodeName") and spec.get("schedulingGates"):
         errors.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
+    with errors.stricter():
+        validate_agreement(document["metadata"].get("annotations", {}), spec, "spec", errors)
 
 
 def validate_template(template: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -60,6 +64,8 @@ def validate_template(template: Mapping[str, Any], path: str, errors: ErrorList)
     validate_annotations(metadata.get("annotations", {}), f"{path}.annotations", errors)
     _validate_annotations(metadata.get("annotations", {}), spec, f"{path}.annotations", errors)
     validate_pod_spec(spec, f"{path}.spec", errors)
+    with errors.stricter():
+        validate_agreement(metadata.get("annotations", {}), spec, f"{path}.spec", errors)
     if spec.get("ephemeralContainers"):
         errors.forbidden(f"{path}.spec.ephemeralContainers", "ephemeral containers not allowed in pod template")
 
@@ -67,7 +73,9 @@ def validate_template(template: Mapping[str, Any], path: str, errors: ErrorList)
 def _validate_annotations(
     annotations: Mapping[str, str], spec: Mapping[str, Any], path: str, errors: ErrorList
 ) -> None:
-    """Validate the mirror pod, deletion cost and AppArmor annotations."""
+    """Validate the mirror pod, deletion cost, seccomp and AppArmor annotations."""
+    with errors.stricter():
+        validate_seccomp_annotations(annotations, path, errors)
     for key, value in annotations.items():
         item_path = keyed(path, key)
         if key == MIRROR and not spec.get("nodeName"):
@@ -89,8 +97,8 @@ def validate_pod_spec(spec: Mapping[str, Any], path: str, errors: ErrorList, *, 
     validate_volumes(spec.get("volumes", ()), f"{path}.volumes", errors)
     _validate_resource_claims(spec.get("resourceClaims", ()), f"{path}.resourceClaims", errors)
     validate_containers(spec, path, errors, is_pod=is_pod)
-    if "resources" in spec:
-        validate_resources(spec["resources"], f"{path}.resources", errors)
+    validate_file_volumes(spec, path, errors)
+    validate_pod_resources(spec, path, errors)
     errors.one_of(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
     errors.one_of(f"{path}.dnsPolicy", spec.get("dnsPolicy"), DNS_POLICIES)
     validate_pod_security(spec, path, errors)
@@ -121,6 +129,9 @@ def _validate_names(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
     ):
         if spec.get(name):
             errors.format(f"{path}.{name}", spec[name], check(spec[name]))
+    if spec.get("runtimeClassName") == "":
+        with errors.stricter():
+            errors.invalid(f"{path}.runtimeClassName", "", "must name a RuntimeClass, or be omitted")
     host = spec.get("hostnameOverride")
     if host is None:
         return

@@ -14,6 +14,7 @@ from control.registry.documents import value_at
 from control.registry.fielderrors import REFUSED_BY_KUBERNETES, ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from control.registry.kinds.pods.lifecycle import APPARMOR_ADVICE, apparmor_annotations
+from control.registry.kinds.pods.profiles import SECCOMP_OF_CONTAINER, SECCOMP_OF_POD
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 from steersman.document import Document
@@ -51,8 +52,6 @@ STORAGE_ANNOTATIONS: Final = {
     CLASS_ANNOTATION: 'deprecated since v1.8; use "storageClassName" attribute instead',
     "volume.beta.kubernetes.io/mount-options": 'deprecated since v1.31; use "mountOptions" attribute instead',
 }
-SECCOMP_OF_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
-SECCOMP_OF_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 NO_SECCOMP: Final = 'non-functional in v1.27+; use the "seccompProfile" field instead'
 IN_BYTES: Final = ("memory", "ephemeral-storage", "storage")
 NO_SELECTOR: Final = "a null labelSelector results in matching no pod"
@@ -212,12 +211,20 @@ def _placement(spec: Part, path: str) -> Iterator[str]:
     ]
     for term, term_path in terms:
         yield from deprecated_node_labels(term, term_path)
+        yield from _invalid_label_values(term, term_path)
     for index, constraint in enumerate(spec.get("topologySpreadConstraints", ())):
         term_path, key = at(f"{path}.topologySpreadConstraints", index), constraint.get("topologyKey")
         if key in NODE_LABELS:
             yield f"{term_path}.topologyKey: {key} is {NODE_LABELS[key]}"
         if "labelSelector" not in constraint:
             yield f"{term_path}.labelSelector: {NO_SELECTOR}"
+
+
+def _invalid_label_values(term: Part, path: str) -> Iterator[str]:
+    for index, expression in enumerate(term.get("matchExpressions", ())):
+        for position, value in enumerate(expression.get("values", ())):
+            if problem := formats.label_value(value):
+                yield f"{path}.matchExpressions[{index}].values[{position}]: {value} is invalid, {problem}"
 
 
 def _affinity(affinity: Part, path: str) -> Iterator[str]:

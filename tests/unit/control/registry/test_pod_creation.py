@@ -48,11 +48,12 @@ def test_an_annotation_names_an_apparmor_profile(
     assert client.create(pod)["spec"]["containers"][0]["securityContext"] == {"appArmorProfile": profile}
 
 
-def test_a_containers_own_profile_counts_before_the_annotation(client: Any, pod: Any) -> None:
+def test_a_containers_own_profile_is_not_replaced_by_the_annotation(client: Any, pod: Any) -> None:
     container = pod["spec"]["containers"][0]
     container["securityContext"] = {"appArmorProfile": {"type": "RuntimeDefault"}}
     pod["metadata"]["annotations"] = {PREFIX + container["name"]: "unconfined"}
-    assert client.create(pod)["spec"]["containers"][0]["securityContext"] == container["securityContext"]
+    with pytest.raises(ApiError, match="apparmor type in annotation and field must match"):
+        client.create(pod)
 
 
 def test_search_domains_may_have_underscores(client, pod):
