@@ -29,7 +29,7 @@ async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_check
     monkeypatch.setattr(VolumeRestorer, "_check", AsyncMock(side_effect=[*places, VolumeError("a pod has started")]))
     monkeypatch.setattr(VolumeRestorer, "_stage", Mock(return_value=nullcontext(commit)))
     monkeypatch.setattr(VolumeRestorer, "_set_hold", set_hold)
-    volumes = VolumeRestorer(AsyncMock(), Mock(), Mock(), overwrite=True)
+    volumes = VolumeRestorer(AsyncMock(over=Mock()), Mock(), Mock(), overwrite=True)
 
     async def step():
         for swap in volumes._swaps.values():
