@@ -3,7 +3,7 @@
 import sys
 from typing import Final
 
-MACOS_OPEN_FILES: Final = 10_240  # OPEN_MAX. macOS reports no hard limit, but may refuse a higher soft limit.
+_MACOS_OPEN_FILES: Final = 10_240  # OPEN_MAX. macOS reports no hard limit, but may refuse a higher soft limit.
 
 
 def allow_all_open_files() -> None:
@@ -13,5 +13,5 @@ def allow_all_open_files() -> None:
     import resource  # noqa: PLC0415 - Windows lacks it
 
     soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    highest = max(soft_limit, min(hard_limit, MACOS_OPEN_FILES)) if sys.platform == "darwin" else hard_limit
+    highest = max(soft_limit, min(hard_limit, _MACOS_OPEN_FILES)) if sys.platform == "darwin" else hard_limit
     resource.setrlimit(resource.RLIMIT_NOFILE, (highest, hard_limit))

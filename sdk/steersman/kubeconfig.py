@@ -14,9 +14,8 @@ from typing import Any, Final
 
 import yaml
 
-from steersman import goyaml
+from steersman import _privatekeys, goyaml
 from steersman._files import write_atomically
-from steersman._privatekeys import in_sec1_form
 from steersman.config import ClusterConfig, ConfigError
 from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
 from steersman.texts import read_text
@@ -84,7 +83,7 @@ def _base64(content: bytes) -> str:
 
 
 def _credentials(certificate: bytes, key: bytes) -> Document:
-    return {"client-certificate-data": _base64(certificate), "client-key-data": _base64(in_sec1_form(key))}
+    return {"client-certificate-data": _base64(certificate), "client-key-data": _base64(_privatekeys.in_sec1_form(key))}
 
 
 def _read(path: Path) -> bytes:
