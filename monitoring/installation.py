@@ -222,13 +222,21 @@ async def _placement_warnings(client: AsyncClient) -> tuple[str, ...]:
 
 
 async def _url(client: AsyncClient, grafana_node: str) -> str:
-    """Grafana's load balancer address or, without one, its port on a node. Its own node is the safest."""
+    """Grafana's load balancer address or, without one, its port on a node.
+
+    Among nodes' addresses, that of Grafana's own node is chosen, because it does not depend on another node.
+    """
     service = await client.get("services", "grafana", NAMESPACE)
-    for ingress in service.get("status", {}).get("loadBalancer", {}).get("ingress", ()):
-        return f"http://{host_port(ingress.get('ip') or ingress['hostname'], PORT)}"
+    nodes = sorted(await client.list(Node), key=lambda node: node.name != grafana_node)
+    own = {address.address for node in nodes if node.name == grafana_node for address in node.status.addresses}
+    ingresses = service.get("status", {}).get("loadBalancer", {}).get("ingress", ())
+    balancers = [ingress.get("ip") or ingress["hostname"] for ingress in ingresses]
+    if balancers:
+        host = next((address for address in balancers if address in own), balancers[0])
+        return f"http://{host_port(host, PORT)}"
     node_port = service["spec"]["ports"][0].get("nodePort")
     if node_port:
-        for node in sorted(await client.list(Node), key=lambda node: node.name != grafana_node):
+        for node in nodes:
             for address in node.status.addresses:
                 if node.ready and address.type == "InternalIP":
                     return f"http://{host_port(address.address, node_port)}"

@@ -18,11 +18,10 @@ DASHBOARD_OF_OBJECT: Final = {
     "node/.*": "nodes",
     "pod/.*": "pod",
     "(deployment|statefulset|daemonset|job)/.*": "workload",
-    "(pvc|persistentvolumeclaim)/.*|backups?": "storage",
-    "(hpa|horizontalpodautoscaler)/.*": "autoscaling",
+    "pvc/.*|backups": "storage",
+    "hpa/.*": "autoscaling",
     "service/.*": "network",
-    "(ingress|httproute|grpcroute|route)/.*": "routes",
-    "(namespace|resourcequota|secret|cronjob)/.*": "workloads",
+    "(resourcequota|secret)/.*": "workloads",
 }
 
 
@@ -30,6 +29,8 @@ def _alert_table() -> Panel:
     alerts = 'ALERTS{alertstate="firing"}'
     for pattern, board in DASHBOARD_OF_OBJECT.items():
         alerts = f'label_replace({alerts}, "board", "{board}", "object", "{pattern}")'
+    for label in ("envoy_route", "envoy_cluster_name"):
+        alerts = f'label_replace({alerts}, "board", "routes", "{label}", ".+")'
     alerts = f'label_replace({alerts}, "type", "$1", "object", "(.*?)/.*")'
     alerts = f'label_replace({alerts}, "name", "$1", "object", ".*/(.*)")'
     details = link(

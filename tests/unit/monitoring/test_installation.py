@@ -7,7 +7,7 @@ import pytest
 
 from monitoring import installation
 from monitoring.installation import Part, Status
-from monitoring.manifests import NAMESPACE, Settings
+from monitoring.manifests import NAMESPACE, Settings, documents
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Event, Node, Pod
 
@@ -24,7 +24,16 @@ async def installed(cluster, settings):
     return await installation.status(cluster.async_client)
 
 
-async def test_grafana_and_prometheus_share_a_node(cluster):
+@pytest.mark.parametrize("order", [list, reversed])
+async def test_grafana_and_prometheus_share_a_node_although_others_are_emptier(cluster, monkeypatch, order):
+    for node, memory in (("node-1", "7600Mi"), ("node-2", "7500Mi"), ("node-3", "7400Mi")):
+        container = {"name": "main", "image": "app", "resources": {"requests": {"cpu": "1", "memory": memory}}}
+        spec = {"nodeName": node, "containers": [container]}
+        cluster.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": node}, "spec": spec})
+    objects = documents(Settings())
+    deployments = [document for document in objects if document["kind"] == "Deployment"]
+    others = [document for document in objects if document not in deployments]
+    monkeypatch.setattr(installation, "documents", lambda _: [*others, *order(deployments)])
     status = await installed(cluster, Settings())
     assert len({part.node for part in status.parts}) == 1
     assert (status.ready, status.warnings) == (True, ())
@@ -54,6 +63,23 @@ async def test_an_update_keeps_the_password_the_size_and_the_address(cluster):
     second = await installed(cluster, Settings(grafana_image="grafana:newer", **kept))
     assert kept == {"storage": "8Gi", "service_type": "NodePort"}
     assert (second.password, second.url) == (first.password, first.url)
+
+
+async def test_the_address_is_that_of_grafanas_own_node_if_the_load_balancer_has_it():
+    addresses = {"node-1": "192.0.2.1", "node-2": "192.0.2.2"}
+
+    async def service(*_):
+        return {"status": {"loadBalancer": {"ingress": [{"ip": address} for address in addresses.values()]}}}
+
+    async def nodes(_kind):
+        return [
+            Node.from_dict(
+                {"metadata": {"name": name}, "status": {"addresses": [{"type": "InternalIP", "address": ip}]}}
+            )
+            for name, ip in addresses.items()
+        ]
+
+    assert await installation._url(SimpleNamespace(get=service, list=nodes), "node-2") == "http://192.0.2.2:3000"
 
 
 def client_with(container_status, *events, node_ready="True"):
