@@ -52,13 +52,13 @@ def address_problem(network: ClusterNetwork, host: str) -> str:
 
 
 class NoMetrics(Virtual):
-    """Takes the place of the resource metrics API."""
+    """Takes the place of the resource metrics API. Clients know NotFound from clusters without a metrics server."""
 
     async def get(self, namespace: str, name: str, caller: Caller) -> Document:  # noqa: ARG002
-        raise bad_request(needs_real_nodes("measure resource usage"))
+        raise ApiError("NotFound", needs_real_nodes("measure resource usage"))
 
     async def list(self, namespace: str, caller: Caller, selector: Selection) -> Documents:  # noqa: ARG002
-        raise bad_request(needs_real_nodes("measure resource usage"))
+        raise ApiError("NotFound", needs_real_nodes("measure resource usage"))
 
 
 def open_stream(context: ApiContext, kubelets: Kubelets, warn: Callable[[str, str], None], target: Target) -> LogStream:
