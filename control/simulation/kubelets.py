@@ -73,11 +73,11 @@ class Kubelets:
         starts: returns whether a node tries to start a pending pod.
         delay_s: the time that a node takes to act on a change.
         acting: held while the nodes write.
-        records_events: whether pods get the kubelet's events.
+        detailed: whether pods get the kubelet's events, and a final status before their removal. Forecasts need neither.
     """
 
     delay_s = 0.0
-    records_events = False
+    detailed = False
 
     def __init__(self, context: ApiContext, client: AsyncClient, host: Host) -> None:
         self.host = host
@@ -131,6 +131,8 @@ class Kubelets:
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         pod = new or old
         assert pod is not None
+        if old is not None and new is not None and _is_only_progress(old, new):
+            return
         if pod.key in self.placements.pods or (pod.spec.node_name and (pod.deleting or pod.status.phase == "Pending")):
             self._dirty.add(pod.key)
             self._changed.set()
@@ -202,7 +204,7 @@ class Kubelets:
 
         step = placed.pod.advance(pod, self.host)
         placed.next_at = step.next_at
-        if self.records_events:
+        if self.detailed:
             record_events(step, self._recorder(placed.node))
         status = placed.pod.status(step)
         if pod.deleting and placed.pod.stopped:
@@ -218,7 +220,7 @@ class Kubelets:
         if pod.metadata.deletion_grace_period_seconds != 0:  # otherwise only finalizers keep it
             request = self._client.delete_request(Pod, pod.name, pod.namespace, grace=0, uid=pod.uid)
             request.options.CopyFrom(agent_options(pod.spec.node_name, pod.metadata.revision))
-        if not pod.finished:
+        if self.detailed and not pod.finished:
             status = final_status(status, pod.status.phase, rfc3339(self._clock.now()))
             return _Write(pod.key, _status_update(pod, document, status), fallback=request)
         return _Write(pod.key, request) if request is not None else None
@@ -264,8 +266,10 @@ class Kubelets:
             if error is None:
                 if placed is not None:
                     placed.reported = write.status
-            elif error.reason in ("NotFound", "Conflict"):
-                continue  # the cache reports the newer pod
+            elif error.reason == "NotFound":
+                continue
+            elif error.reason == "Conflict":
+                self._retry(write.key)
             elif write.fallback is not None:
                 await self._write([_Write(write.key, write.fallback)])
             else:
@@ -275,6 +279,18 @@ class Kubelets:
     def _retry(self, key: str) -> None:
         self._dirty.add(key)
         self._changed.set()
+
+
+def _is_only_progress(old: Pod, new: Pod) -> bool:
+    """Whether a change is a status report that needs no reaction. Most changes are the nodes' own reports."""
+    if new.deleting or new.spec.readiness_gates or _is_marked_unknown(new):
+        return False
+    before, after = old.metadata, new.metadata
+    return (
+        old.spec.node_name == new.spec.node_name
+        and (before.uid, before.generation) == (after.uid, after.generation)
+        and (before.labels, before.annotations) == (after.labels, after.annotations)
+    )
 
 
 def _is_marked_unknown(pod: core.Pod) -> bool:

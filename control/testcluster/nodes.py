@@ -76,7 +76,7 @@ class Nodes:
         self._client = member.client
         self._host = SteeredHost(context)
         self._kubelets = Kubelets(context, member.client, self._host)
-        self._kubelets.records_events = True
+        self._kubelets.detailed = True
         self._nodes = Cache(member.client, Node)
         self._trash = Cache(member.client, TrashedVolume)
         self._changed = asyncio.Event()

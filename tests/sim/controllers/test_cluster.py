@@ -90,7 +90,7 @@ async def test_recreate_never_runs_two_templates_at_once(world: Any) -> None:
     await world.fixpoint()
 
     def one_image_at_a_time() -> None:
-        assert len({pod.spec.containers[0].image for pod in world.pods(app="web") if not pod.finished}) <= 1
+        assert len({pod.spec.containers[0].image for pod in world.pods(app="web")}) <= 1
 
     world.invariants.append(one_image_at_a_time)
     await world.apply(deployment(image="web:2", strategy={"type": "Recreate"}))
