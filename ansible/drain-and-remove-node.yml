@@ -14,10 +14,14 @@
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: List the volumes on the host's disk
+    # The agent's records also show volumes in other directories, and on disks that are not mounted.
+    - name: List the volumes on the host's disk, and the agent's records of them
       ansible.builtin.find:
-        paths: "{{ steersman_data }}/volumes"
-        patterns: pvc-*
+        paths:
+          - "{{ steersman_data }}/volumes"
+          - "{{ steersman_data }}/node/claimvolumes"
+        patterns: [pvc-*, .parents]
+        hidden: true
         file_type: any
       register: volumes_on_disk
       when: &keeps_volumes

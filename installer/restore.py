@@ -305,8 +305,9 @@ def _missing_nodes(host: Host, client: Client, timeout_s: float) -> list[str]:
     missing: list[str] = []
 
     def undecided() -> str:
-        missing[:] = sorted(client.call(list_volumes).unsearched)
-        names = [node.name for node in client.list(Node) if node.ready and node.name in missing]
+        unsearched, nodes = client.call(list_volumes).unsearched, client.list(Node).items
+        missing[:] = sorted(node.name for node in nodes if node.name in unsearched)
+        names = [node.name for node in nodes if node.ready and node.name in missing]
         return f"{', '.join(names)} is Ready, but does not respond" if names else ""
 
     services.wait(undecided, timeout_s)

@@ -171,7 +171,11 @@ def connect(topology: Topology) -> AsyncClient:
 def volumes(name: str) -> list[str]:
     """The persistent volumes on the lab's disks, as HOST/VOLUME."""
     root = STATE_ROOT / name / "hosts"
-    paths = [*root.glob("*/state/volumes/[!.]*"), *root.glob("storage/state/shared/[!.]*")]
+    paths = [
+        *root.glob("*/state/volumes/[!.]*"),
+        *root.glob("*/state/*/pvc-*"),
+        *root.glob("storage/state/shared/[!.]*"),
+    ]
     return sorted({f"{path.relative_to(root).parts[0]}/{path.name.removesuffix('.img')}" for path in paths})
 
 

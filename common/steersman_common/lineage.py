@@ -1,8 +1,8 @@
 """The lineage of a copy of a volume's data, which tells whether one copy contains another. No clock is involved.
 
-A node gives the data a new random *version* when it is read for a backup or a move, unless no pod could have written to
-it since the last version. The new copy inherits the list of versions. So one copy contains another if it has the
-other's last version, and the other has not changed since.
+A node gives the data a new random *version* whenever it is read for a backup or a move, and the new copy inherits the
+list of versions. So one copy contains another if it has the other's last version, and no pod has mounted the other
+since. A version is never given twice, because a pod may start to write while the copy is being made.
 
 A copy without a lineage, as released versions make them, has an unknown relation to every other copy.
 """
@@ -46,8 +46,6 @@ class Lineage(Struct, frozen=True):
 
     def when_copied(self, version: str, *, in_use: bool) -> Lineage:
         """Return the lineage of a copy that is about to be read. `version` is a new random name."""
-        if self.versions and not self.changed:
-            return Lineage(self.versions, changed=in_use)
         return Lineage((*self.versions, version)[-MAX_VERSIONS:], changed=in_use)
 
     def contains(self, other: Lineage) -> bool:

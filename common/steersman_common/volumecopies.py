@@ -106,8 +106,8 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
     candidates = [
         volume
         for volume in (*listing.volumes, *listing.trash, *listing.elsewhere)
-        if (volume.name, volume.node, volume.status) != (subject.name, subject.node, subject.status)
-        and may_be_related(volume, subject)
+        if may_be_related(volume, subject)
+        and (volume.name, volume.node, volume.status) != (subject.name, subject.node, subject.status)
     ]
 
     def rank(copy: Copy) -> tuple[bool, ...]:
@@ -120,8 +120,7 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
 
 def may_be_related(volume: Volume, other: Volume) -> bool:
     """Whether two copies share a data ID, a claim or a path."""
-    pairs = ((volume.data_id, other.data_id), (volume.claim, other.claim), (volume.path, other.path))
-    return any(value and value == other_value for value, other_value in pairs)
+    return volume.data_id == other.data_id != "" or volume.claim == other.claim != "" or volume.path == other.path != ""
 
 
 def relation_of(volume: Volume, other: Volume) -> Relation:
@@ -154,8 +153,10 @@ def rescue_advice(volume: Volume) -> str:
 
 
 def advice_for(listing: Listing, volume: Volume) -> str:
-    """Say what to do with an unclaimed copy that is in the way."""
+    """Say what to do with an unclaimed copy. No lineage records edits by hand, so this gives no command that erases."""
     if warning := copies_of(listing, volume).warning:
         return warning
-    command = shell_command("steer volume delete {} --node {}", volume.name, volume.node)
-    return f"{volume.name} on {volume.node} has nothing that its claim lacks. To erase it, run `{command}`"
+    return (
+        f"{volume.name} on {volume.node} is an earlier copy of the data that the claim {volume.claim} has now, unless "
+        f"it was edited by hand. `steer volume delete` can erase it. {rescue_advice(volume)}"
+    )

@@ -92,10 +92,11 @@ def test_newer_data_is_adopted(outage: Outage) -> None:
     assert in_claim(lab, arguments[arguments.index("--claim") + 1], "cat /data/rows") == "new\n"
 
 
-def test_older_data_is_erased(outage: Outage) -> None:
+def test_older_data_can_be_erased(outage: Outage) -> None:
     lab, move = outage.lab, ("volume", "move", "unchanged", "--to", NODE)
     in_claim(lab, "unchanged", "echo later >/data/rows")
     assert "may be the newest" not in refusal(lab, "volume", "delete", "unchanged")
-    follow(lab, refusal(lab, *move), "steersman_common.volumecopies: steer volume delete {} --node {}", "--yes")
+    assert "is an earlier copy" in refusal(lab, *move)
+    lab.steer("volume", "delete", "unchanged", "--yes")
     lab.steer(*move)
     assert in_claim(lab, "unchanged", "cat /data/rows") == "later\n"

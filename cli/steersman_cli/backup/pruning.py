@@ -47,9 +47,11 @@ def expired(
             if kept[cluster] == keep:
                 oldest_kept[cluster] = oldest_kept[backup.cluster, ""] = backup.id  # "": for snapshots without a UID
     listed, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
-    expired_ids |= {
-        b.id for b in backups if b.status == DAMAGED and b.id < oldest_kept.get((b.cluster, b.cluster_uid), "")
-    }
+    position = {backup.id: index for index, backup in enumerate(backups)}
+    for backup in backups:
+        oldest = oldest_kept.get((backup.cluster, backup.cluster_uid))
+        if backup.status == DAMAGED and oldest and position[backup.id] < position[oldest]:
+            expired_ids.add(backup.id)
     result: dict[str, list[str]] = {}
     for snapshot in restic_snapshots:
         tags = tags_of(snapshot)

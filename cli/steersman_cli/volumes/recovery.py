@@ -6,7 +6,7 @@ All of it works by writing PersistentVolumes, so it needs the permission to do t
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Final
@@ -229,8 +229,10 @@ def affinity(node: Node) -> Document:
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
 
 
-async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> str:
+async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occupied: Container[str] = ()) -> str:
     """Let a volume whose data is missing start empty. Returns its node, which is a new one if the old one is gone.
+
+    The `occupied` nodes have other data at the volume's path.
 
     Raises ApiError, VolumeError.
     """
@@ -252,7 +254,12 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
         return volume.node
     # Always choose the first usable node, so that the volumes of one pod stay together.
     usable = sorted(name for name, node in nodes.items() if node.ready and not node.spec.unschedulable)
-    target = target or next((name for name in usable if not nodes[name].spec.taints), "")
+    untainted = [name for name in usable if not nodes[name].spec.taints]
+    target = target or min(untainted, key=lambda name: name in occupied, default="")
+    if target in occupied:
+        raise VolumeError(
+            f"{volume.name} cannot start empty on {target}, which has a copy of it: see `steer volume list`"
+        )
     if target not in usable:
         raise VolumeError(
             f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"

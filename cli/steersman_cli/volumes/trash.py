@@ -112,7 +112,7 @@ async def restore(
     key, spec = f"{target.name}/{claim_name}", trashed.spec.volume["spec"]
     existing = await or_none(client.get(CLAIMS, claim_name, target.name))
     if existing is not None and existing["spec"].get("volumeName") != volume.name:
-        raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim, or delete that claim first")
+        raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim")
     if existing is not None and "deletionTimestamp" in existing["metadata"]:
         raise VolumeError(f"the claim {key} is being deleted. Wait until it is gone, or choose a new name with --claim")
     if existing is None:

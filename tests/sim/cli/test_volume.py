@@ -1,5 +1,6 @@
 """`steer volume`: the commands that give up or erase data."""
 
+import json
 from unittest.mock import AsyncMock
 
 import pytest
@@ -45,3 +46,22 @@ def test_a_healthy_volume_is_neither_given_up_nor_erased(steer, cluster, namespa
     before = cluster.client.get("pv", volume := provision(cluster, namespace))
     assert refusal in steer(f"volume {command}", 1)
     assert cluster.client.get("pv", volume) == before
+
+
+def test_a_volume_does_not_start_empty_where_its_copy_is(steer, cluster, namespace, monkeypatch):
+    cluster.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "lost"}})
+    path = cluster.client.get("pv", provision(cluster, namespace, "lost"))["spec"]["local"]["path"]
+    cluster.client.delete("nodes", "lost")
+
+    async def page(_client, node, *_):
+        return 200, json.dumps({"volumes": [{"path": path, "uid": "earlier"}] if node == "node-1" else []})
+
+    monkeypatch.setattr(nodepages, "read", page)
+    assert "cannot start empty on node-1" in steer("volume accept-loss data --to node-1", 1)
+    assert "starts empty on node-2" in steer("volume accept-loss data")
+
+
+def test_a_node_that_is_not_in_the_cluster_is_not_known_to_be_empty(steer, capsys):
+    with pytest.raises(SystemExit, match="1"):
+        steer("volume check-removal node-9")
+    assert "Cannot tell" in capsys.readouterr().err

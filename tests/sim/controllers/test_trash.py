@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import json
 from collections.abc import Awaitable
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -17,8 +18,9 @@ from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.apps.package import claims as package_claims
 from steersman_cli.machine import nodepages
-from steersman_cli.volumes import listing, recovery, trash
+from steersman_cli.volumes import listing, recovery, removal, trash, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_common import localvolumes as local
 from steersman_common import volumelisting
 from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
@@ -325,3 +327,40 @@ def test_shared_data_waits_for_a_node_that_can_erase_it(source: str, forgotten: 
     metadata = {"name": "v", "deletionTimestamp": now.isoformat(), "finalizers": [controller.local.FINALIZER]}
     trashed = TrashedVolume.from_dict({"metadata": metadata, "spec": {"volume": {"spec": {source: {"path": "/v"}}}}})
     assert bool(controller.reconcile(controller.View(trashed), now).intents) == forgotten
+
+
+async def restored_without_a_report(world: Any) -> str:
+    """Bring a volume that had data back from the trash, and return its name."""
+    name = await bound_volume(world)
+    reported = {local.LAYOUT: local.IMAGE, local.ACTUAL_CAPACITY: "1Gi"}
+    await world.client.patch(VOLUMES, name, {"metadata": {"annotations": reported}})
+    await delete(world)
+    await finish(world, trash.restore(world.client, (await listing.list_trash(world.client))[0], "", ""))
+    return name
+
+
+async def test_a_restored_claim_is_unconfirmed_until_its_node_reports(world: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(verification, "CONFIRMATION_TIMEOUT_S", 0.05)
+    name = await restored_without_a_report(world)
+    with pytest.raises(VolumeError, match="has not confirmed"):
+        await verification.await_confirmation(world.client, "shop", "data")
+    await world.client.patch(VOLUMES, name, {"metadata": {"annotations": {local.ACTUAL_CAPACITY: "1Gi"}}})
+    await world.fixpoint()
+    assert "conditions" not in (await world.client.get(CLAIMS, "data", "shop"))["status"]
+
+
+async def test_a_restore_fails_if_the_node_does_not_find_the_data(world: Any) -> None:
+    name = await restored_without_a_report(world)
+    await world.client.patch(VOLUMES, name, {"metadata": {"annotations": {local.PROBLEM: local.DATA_MISSING}}})
+    with pytest.raises(VolumeError, match="does not have its data"):
+        await finish(world, verification.await_confirmation(world.client, "shop", "data"))
+
+
+async def test_the_trash_keeps_a_node_from_being_removed(world: Any, monkeypatch: Any) -> None:
+    name = await bound_volume(world)
+    await delete(world)
+    (trashed,) = await listing.list_trash(world.client)
+    monkeypatch.setattr(
+        nodepages, "read", AsyncMock(return_value=(200, json.dumps({"volumes": [{"path": trashed.path}]})))
+    )
+    assert f"{name} (Trashed" in removal.refusal("n1", await listing.list_volumes(world.client, "n1"), "--flag")

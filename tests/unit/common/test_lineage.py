@@ -33,7 +33,7 @@ def test_a_copy_that_is_too_many_versions_behind_is_unknown():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_copy_contains_another_exactly_if_it_has_all_its_writes(seed):
+def test_a_copy_contains_another_only_if_it_has_all_its_writes(seed):
     chance, names = random.Random(seed), map(str, count())
     copies = [(Lineage(), {"initial"})]
     for step in range(40):
@@ -44,5 +44,6 @@ def test_a_copy_contains_another_exactly_if_it_has_all_its_writes(seed):
             lineage = lineage.when_copied(next(names), in_use=False)
             copies[index] = lineage, writes
             copies.append((Lineage.parse(lineage.text), writes))
-    for (lineage, writes), (other, other_writes) in permutations(copies, 2):
-        assert lineage.contains(other) == (writes >= other_writes)
+    pairs = [(copy, other) for copy, other in permutations(copies, 2) if copy[0].contains(other[0])]
+    assert pairs
+    assert all(writes >= other_writes for (_, writes), (_, other_writes) in pairs)

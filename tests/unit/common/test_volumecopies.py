@@ -13,8 +13,8 @@ LIVE = Volume("pvc-1", "Bound", "n1", document={"status": {"phase": "Bound"}}, l
 ORPHAN = Volume("pvc-1", ORPHANED, "n2", lineage=Lineage(("a",)), **COMMON)
 
 
-def test_a_copy_that_its_claim_contains_may_be_erased():
-    assert "`steer volume delete pvc-1 --node n2`" in advice_for(Listing([LIVE, ORPHAN], {}), ORPHAN)
+def test_a_copy_that_its_claim_contains_is_called_earlier():
+    assert "pvc-1 on n2 is an earlier copy" in advice_for(Listing([LIVE, ORPHAN], {}), ORPHAN)
 
 
 @pytest.mark.parametrize(
