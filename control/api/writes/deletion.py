@@ -24,6 +24,7 @@ from control.api.writes.options import delete_options
 from control.api.writes.parameters import PROPAGATION
 from control.api.writes.quota import QuotaAccounting, order_keys
 from control.ca.identity import Caller
+from control.registry.kinds.pods.lifecycle import grace_period
 from control.store.interface import Committed, Delete, KeyValue, Put
 from steersman.errors import bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
@@ -75,6 +76,9 @@ class Deletion(Write):
         webhooks = context.webhooks_for(resource)
         if webhooks is not None:
             request.options = delete_options(self._request)
+            if resource.graceful:  # policies that refuse forced deletions read this field, and fail without it
+                requested = request.options.get("gracePeriodSeconds", old["metadata"].get("deletionGracePeriodSeconds"))
+                request.options["gracePeriodSeconds"] = grace_period(old, requested)
             request.old = await conversion.document_of(resource, current)
             await webhooks.mutate(request, view, self._webhook_responses)
             await webhooks.validate(request, view, self._webhook_responses)

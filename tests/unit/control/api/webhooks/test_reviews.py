@@ -83,6 +83,15 @@ async def test_review_has_the_options_of_a_delete(api: Any) -> None:
     assert (options["gracePeriodSeconds"], options["propagationPolicy"]) == (0, "Orphan")
 
 
+@pytest.mark.parametrize(("node", "seconds"), [("", 0), ("n1", 30)])
+async def test_review_of_a_pods_deletion_has_the_grace_period_that_applies(api: Any, node: str, seconds: int) -> None:
+    spec = {"nodeName": node, "containers": [{"name": "c", "image": "app"}]}
+    await api.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})
+    webhook = Webhook(api, {"allowed": True})
+    await api.handlers.delete(pb.DeleteRequest(type=pb.Type(kind="Pod"), namespace="default", name="a"), api.admin)
+    assert webhook.requests[0]["options"]["gracePeriodSeconds"] == seconds
+
+
 async def test_patch_can_write_into_a_struct_that_kubernetes_always_sends(api: Any) -> None:
     Webhook(api, patching([{"op": "test", "path": "/status", "value": {}}]))
     metadata = {"name": "a", "namespace": "default"}
