@@ -64,7 +64,7 @@ def volume_and_directory(size: str) -> Iterator[tuple[Path, Path]]:
             "persistentVolumeReclaimPolicy": "Delete",
         }
         volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1"}, "spec": spec})
-        mounted = provisioned.prepare(volume, folder / "notes")
+        mounted = provisioned.prepare(volume, folder / "notes", lambda _: 0)
         try:
             yield mounted, folder
         finally:

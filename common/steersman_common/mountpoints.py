@@ -56,9 +56,3 @@ def unmounted_in_fstab(directory: Path) -> Path | None:
         if directory.is_relative_to(point) and not is_mounted(point):
             return point
     return None
-
-
-def disk_id(directory: Path) -> str:
-    """Return an ID of a directory's file system that no other host has. Linux only. Raises OSError."""
-    boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8").strip()
-    return f"{boot_id}-{directory.stat().st_dev}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,6 +13,22 @@ class Space(NamedTuple):
 
     size: int
     inodes: int
+
+
+def disk_id(directory: Path) -> str:
+    """Return the ID of a directory's file system: "DEVICE-FSID-BOOT_ID". Raises OSError.
+
+    Hosts from one image have the same device and FSID. The boot ID is empty where a sandbox hides it, as a member's does.
+    """
+    boot_id = ""
+    with suppress(OSError):
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8").strip()
+    return f"{directory.stat().st_dev}-{os.statvfs(directory).f_fsid}-{boot_id}"
+
+
+def is_on_disk(directory: Path, disk: str) -> bool:
+    """Whether a directory may be on the file system with a `disk_id`. Raises OSError."""
+    return disk_id(directory).startswith(disk)
 
 
 def mebibytes(size: int) -> int:

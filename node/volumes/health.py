@@ -45,7 +45,9 @@ def recorded(volume: PersistentVolume) -> VolumeState:
     return VolumeState(*(volume.metadata.annotations.get(key, "") for key in keys))
 
 
-def observe(volume: PersistentVolume, notes: Path, keep_free: provisioned.KeepFree = lambda _: 0) -> VolumeState | None:
+def observe(
+    volume: PersistentVolume, notes: Path, keep_free: provisioned.KeepFree = provisioned.keep_all
+) -> VolumeState | None:
     """The state of a volume on this host. None: there is nothing to report, as before its first use. Raises OSError."""
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
     if shared.is_shared(volume) and not path.parent.is_mount():
@@ -114,7 +116,7 @@ class VolumeMonitor:
         restart_users: Callable[[PersistentVolume], None],
         in_thread: InThread,
         sleep: Sleep,
-        keep_free: provisioned.KeepFree = lambda _: 0,
+        keep_free: provisioned.KeepFree = provisioned.keep_all,
     ) -> None:
         self._node = node
         self._volumes = volumes

@@ -29,7 +29,7 @@ class LocalPlugin(VolumePlugin):
 
     source = "local"
 
-    def __init__(self, notes: Path, mounts: Path, keep_free: provisioned.KeepFree = lambda _: 0) -> None:
+    def __init__(self, notes: Path, mounts: Path, keep_free: provisioned.KeepFree = provisioned.keep_all) -> None:
         self._keep_free = keep_free
         self._notes = notes
         self._mounts = PodMounts(mounts)

@@ -22,6 +22,7 @@ from __future__ import annotations
 import dataclasses
 import logging
 import shutil
+import sys
 import threading
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -67,6 +68,11 @@ RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservatio
 _volume_locks = KeyedLocks()
 
 KeepFree = Callable[[Path], int]  # the bytes that an optional reservation leaves free on a directory's disk
+
+
+def keep_all(_directory: Path) -> int:
+    """The `KeepFree` that allows no optional reservation."""
+    return sys.maxsize
 
 
 def volume_lock(volume: PersistentVolume) -> threading.RLock:
@@ -154,7 +160,7 @@ def check_disk(volume: PersistentVolume, notes: Path) -> None:
         raise ConfigError(reason)
 
 
-def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = lambda _: 0) -> Path:
+def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_all) -> Path:
     """Create and mount a volume if necessary, and return its directory or device.
 
     Raises:

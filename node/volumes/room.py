@@ -6,6 +6,9 @@ above the level at which the trash is erased or, on a disk without trash, above 
 
 Pods may fill the disk meanwhile. The allowance then fails too, and the trash and evictions wait until the temporary
 volume is deleted (`Room.is_writing`).
+
+A write to a disk without trash can use a part of the trash's margin. Until that space is free again or the agent
+restarts, the margin is that much smaller, so that a claim that is deleted next is not erased at once.
 """
 
 from __future__ import annotations
@@ -18,8 +21,7 @@ from typing import Final, NamedTuple
 
 from node.volumes import diskimage, replaced, trashfiles
 from steersman.clock import Clock
-from steersman_common.mountpoints import disk_id
-from steersman_common.room import Space, mebibytes, shortage
+from steersman_common.room import Space, is_on_disk, mebibytes, shortage
 from steersman_common.trash import TRASHED, TrashedVolume
 
 # The trash leaves this much free above the eviction thresholds, for what pods write between two of its checks.
@@ -105,6 +107,7 @@ class Room:
         self._clock = clock
         self._allowances: set[Allowance] = set()
         self._ended_at: dict[int, float] = {}  # by device: when the last allowance ended
+        self._left_free: dict[int, Space] = {}  # by device: what the last write left, if that was within the margin
 
     def levels(self, directory: Path) -> Levels:
         """Return the levels of a directory's disk. Raises OSError."""
@@ -114,14 +117,27 @@ class Room:
         threshold = Space(*self._thresholds(directory.stat().st_dev))
         return Levels(threshold, Space(max(diskimage.MINIMUM_ROOM, size), inodes))
 
+    def trash_levels(self, directory: Path) -> Levels:
+        """Return a disk's levels, without the part of the margin that the agent's own writes took. Raises OSError."""
+        levels, device = self.levels(directory), directory.stat().st_dev
+        if not shortage(directory, levels.floor(has_trash=True)):
+            self._left_free.pop(device, None)
+        if (left_free := self._left_free.get(device)) is None:
+            return levels
+        margins = []
+        for free, threshold, margin in zip(left_free, levels.threshold, levels.margin, strict=True):
+            step = int(SLACK_SHARE * margin / 2)  # what pods may write before trash is erased
+            margins.append(max(step, min(margin, free - threshold - step)))
+        return Levels(levels.threshold, Space(*margins))
+
     def keep_free(self, directory: Path) -> int:
         """Return the bytes that optional writes leave free, whether or not the disk has trash. Raises OSError."""
         return self.levels(directory).floor(has_trash=True).size
 
     def spare(self, directory: Path) -> Space:
         """Return how much an allowance could write to a directory. It can be negative. Raises OSError."""
-        disk, floor = os.statvfs(directory), self.levels(directory).floor(has_trash=self._has_trash(directory))
-        return Space(disk.f_bavail * disk.f_frsize - floor.size, disk.f_favail - floor.inodes)
+        free, floor = _free(directory), self.levels(directory).floor(has_trash=self._has_trash(directory))
+        return Space(free.size - floor.size, free.inodes - floor.inodes)
 
     def is_writing(self, device: int) -> bool:
         """Whether a disk has a temporary volume that will give way to pods, or has just lost one."""
@@ -149,6 +165,10 @@ class Room:
             self._allowances.add(allowance)
             try:
                 yield allowance
+                for directory, disk_levels in levels.items():
+                    with suppress(OSError):
+                        if shortage(directory, disk_levels.floor(has_trash=True)):
+                            self._left_free[directory.stat().st_dev] = _free(directory)
             finally:
                 self._ended_at |= dict.fromkeys(allowance.devices, self._clock.monotonic())
                 self._allowances.discard(allowance)
@@ -160,7 +180,7 @@ class Room:
         """Return what another program on this host must leave free on a disk (`disk_id`), or {} if it has no trash."""
         for directory in {Path(trashed.path).parent for trashed in list(self._trash.values()) if not trashed.is_shared}:
             with suppress(OSError):
-                if disk_id(directory) == disk and (trash := self._trash_on(directory)):
+                if is_on_disk(directory, disk) and (trash := self._trash_on(directory)):
                     floor = self.levels(directory).floor(has_trash=True)
                     return {"bytes": floor.size, "inodes": floor.inodes, "advice": _advice(trash, None)}
         return {}
@@ -178,6 +198,11 @@ class Room:
                 if Path(trashed.path).parent.stat().st_dev == device:
                     trash.append(trashed)
         return sorted(trash, key=lambda trashed: trashed.metadata.revision)
+
+
+def _free(directory: Path) -> Space:
+    disk = os.statvfs(directory)
+    return Space(disk.f_bavail * disk.f_frsize, disk.f_favail)
 
 
 def _advice(trash: Sequence[TrashedVolume], namespace: str | None) -> str:

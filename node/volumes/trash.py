@@ -222,7 +222,7 @@ class Trash:
         if self._room.is_writing(device):
             return []
         chosen = self._for_reservations(disk, device, candidates, volumes)
-        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates)
+        return chosen or self._for_shortage(disk, self._room.trash_levels(directory), candidates)
 
     def _for_reservations(
         self,

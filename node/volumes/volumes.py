@@ -27,7 +27,7 @@ from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
 from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage
-from node.volumes.provisioned import KeepFree
+from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.subpath import bind_mount, opened
 from steersman import quantity
@@ -48,7 +48,7 @@ class Volumes:
         pods_root: Path,
         plugins: Iterable[VolumePlugin] = (),
         kubelet_dir: Path | None = None,
-        keep_free: KeepFree = lambda _: 0,
+        keep_free: KeepFree = keep_all,
     ) -> None:
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root

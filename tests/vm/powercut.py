@@ -48,7 +48,9 @@ def recover_and_write(case: str, device: Path, all_recovered: Barrier) -> None:
     run("mount", "-t", host, str(device), str(disk))
     spec = {"capacity": {"storage": SIZES[kind]}, "local": {"path": f"{disk}/volumes/pvc-{device.name}"}}
     metadata = {"name": "pvc-1", "annotations": {SIZE: kind} if kind == WATCHED else {}}
-    directory = provisioned.prepare(PersistentVolume.from_dict({"metadata": metadata, "spec": spec}), disk / "notes")
+    directory = provisioned.prepare(
+        PersistentVolume.from_dict({"metadata": metadata, "spec": spec}), disk / "notes", lambda _: 0
+    )
     for option in mount_options:
         run("mount", "-o", f"remount,{option}", str(directory))
     try:

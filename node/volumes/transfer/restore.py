@@ -7,7 +7,6 @@ other, so it gets this node's kind of size limit whatever kind it had before. Th
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -131,7 +130,7 @@ class Restore:
                     if is_shared or provisioned.is_block(self._volume):
                         path.mkdir(mode=0o700)
                     else:
-                        provisioned.prepare(self._empty_volume_at(path), self._notes, keep_free=lambda _: sys.maxsize)
+                        provisioned.prepare(self._empty_volume_at(path), self._notes)
                 yield Target(self._volume, path, allowance)
         except NoRoomError as error:
             if not is_replacing:

@@ -27,7 +27,7 @@ async def test_an_upload_stops_above_the_floor_of_the_node(tmp_path: Path, monke
     floor = {"bytes": 100 * MIB, "inodes": 0, "advice": "This disk's trash has pvc-1"}
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[Mock(node="node-1")]))
     monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(200, json.dumps(floor))))
-    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_bavail=102, f_frsize=MIB, f_files=0))
+    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_bavail=102, f_frsize=MIB, f_files=0, f_fsid=1))
     restic = await room.guarded(Mock(), Restic(str(tmp_path / "repository"), None, ("--no-cache",)))
     manifest = catalog.Manifest("1", "prod", "", "0")
     with (
@@ -36,6 +36,16 @@ async def test_an_upload_stops_above_the_floor_of_the_node(tmp_path: Path, monke
     ):
         writer.write(random.Random(1).randbytes(3 * MIB))
     assert restic.snapshots(catalog.TAG) == []
+
+
+async def test_the_trash_of_a_silent_node_is_found_on_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "pvc-1.img").touch()
+    trash = [Mock(node="node-1", path=str(tmp_path / "pvc-1"))]
+    monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=trash))
+    monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(0, "the node is not connected")))
+    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_blocks=100, f_bavail=20, f_frsize=MIB, f_files=0, f_fsid=1))
+    with pytest.raises(NoSpaceError, match="Start or upgrade the agent of node-1"):
+        await room.guarded(Mock(), Restic(str(tmp_path / "repository")))
 
 
 def test_no_repository_is_created_below_an_empty_mount_point(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

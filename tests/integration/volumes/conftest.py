@@ -28,7 +28,7 @@ class Disk:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.notes = folder / "notes"
-        self.plugin = LocalPlugin(self.notes, folder / "mounts")
+        self.plugin = LocalPlugin(self.notes, folder / "mounts", lambda _: 0)
         self.user = Pod.from_dict(
             {"metadata": {"name": "db", "namespace": "default", "uid": "u"}, "spec": {"containers": []}}
         )

@@ -25,7 +25,7 @@ from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.room import NoRoomError
 from node.volumes.transfer.streams import VolumeStreams
 from steersman_common import localvolumes as local
-from steersman_common.mountpoints import disk_id
+from steersman_common.room import disk_id
 from steersman_common.volumearchives import BLOCK_FILE
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.transfers import Frame, Start
@@ -137,16 +137,27 @@ async def test_the_error_names_the_trash(host: Host) -> None:
 
 
 async def test_a_restore_fits_once_the_trash_is_erased(host: Host) -> None:
+    host.leave_free(FLOOR_MIB - 1)
     host.trashed.clear()
-    staging.remove(host.parent / "pvc-1")
-    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([80 * MIB]))
+    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([10 * MIB]))
     assert await transfer.refusal() == ""
 
 
 async def test_a_restore_stops_above_the_eviction_threshold_without_any_trash(host: Host) -> None:
     host.trashed.clear()
-    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([72 * MIB]))
+    host.leave_free(16)
+    transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([4 * MIB]))
     assert NO_SPACE in await transfer.refusal()
+
+
+async def test_a_restore_does_not_cost_the_claim_that_is_deleted_next(host: Host) -> None:
+    trashed = host.trashed.pop("pvc-1")
+    host.leave_free(FLOOR_MIB + 1)
+    assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([10 * MIB])).refusal() == ""
+    host.trashed["pvc-1"] = trashed
+    await assert_trash_stays(host)
+    (host.parent / "written by a pod").write_bytes(b"x" * 4 * MIB)
+    await until(lambda: not host.trashed, "a pod's write erases it")
 
 
 async def test_small_files_count_with_their_whole_blocks(host: Host) -> None:
@@ -295,3 +306,8 @@ async def test_an_optional_reservation_spares_the_trash(host: Host) -> None:
 async def test_other_programs_learn_the_floor_only_of_a_disk_with_trash(host: Host, tmp_path: Path) -> None:
     assert host.room.of_disk(disk_id(host.parent))["bytes"] == FLOOR_MIB * MIB
     assert host.room.of_disk(disk_id(tmp_path)) == {}
+
+
+async def test_a_sandboxed_program_learns_the_floor_without_the_boot_id(host: Host) -> None:
+    device, file_system, _ = disk_id(host.parent).split("-", 2)
+    assert host.room.of_disk(f"{device}-{file_system}-")
