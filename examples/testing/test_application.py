@@ -24,7 +24,7 @@ def operator(steersman_cluster: Cluster, steersman_namespace: str) -> Iterator[N
     command = ["kopf", "run", "--standalone", "--namespace", steersman_namespace, HERE / "migrations.py"]
     with subprocess.Popen([sys.executable, "-m", *command], env=steersman_cluster.env) as process:
         yield
-        process.kill()
+        process.terminate()
 
 
 def deploy(cluster: Cluster, namespace: str, greeting: str) -> None:
