@@ -2,14 +2,28 @@
 #   critical   something is failing, or the next fault causes an outage: act now
 #   warning    it will get worse without intervention: act today
 #   info       no action is required
-# Names that kubernetes-mixin has too mean the same here. Tests: tests/integration/monitoring/test_rules.py.
+# Names that kubernetes-mixin has too mean the same here. Tests: tests/integration/monitoring.
+#
+# The home dashboard lists alerts by three more labels:
+#   rank       causes come before their symptoms: 1 control plane, 2 nodes, 3 storage, 4 pods, 5 workloads and routes, 6 others
+#   object     what the alert is about
+#   command    the command that finds the cause
+#
+# An `unless` leaves out a symptom while its cause has an alert. recording.yml defines the stranded and suppressed pods.
 groups:
   - name: control-plane
     rules:
+      # If no member is scraped although the API answers, the fault is in the monitoring: SteersmanMembersNotScraped.
       - alert: SteersmanNoLeader
-        expr: max(steersman_raft_is_leader) == 0 or absent(steersman_raft_is_leader)
+        expr: |
+          max(steersman_raft_is_leader) == 0 unless max(steersman_raft_has_leader) == 1
+          or absent(steersman_raft_is_leader) unless on () up{job="kube-state-metrics"} == 1
         for: 30s
-        labels: {severity: critical}
+        labels: &cluster
+          severity: critical
+          rank: "1"
+          object: cluster
+          command: steer cluster status
         annotations:
           summary: The control plane has no leader
           description: >-
@@ -19,7 +33,11 @@ groups:
       - alert: SteersmanMemberDown
         expr: max by (member) (steersman_raft_member_reachable == 0 and on (instance) steersman_raft_is_leader == 1) == 0
         for: 1m
-        labels: {severity: critical}
+        labels:
+          severity: critical
+          rank: "1"
+          object: "member/{{ $labels.member }}"
+          command: steer cluster status
         annotations:
           summary: "Control plane member {{ $labels.member }} is down"
           description: >-
@@ -29,7 +47,11 @@ groups:
 
       - alert: SteersmanSecondCluster
         expr: sum by (peer) (increase(steersman_raft_foreign_messages_total[5m])) > 0
-        labels: {severity: critical}
+        labels:
+          severity: critical
+          rank: "1"
+          object: "member/{{ $labels.peer }}"
+          command: steer cluster status
         annotations:
           summary: "Member {{ $labels.peer }} belongs to a second cluster with the same keys"
           description: >-
@@ -38,26 +60,39 @@ groups:
 
       - alert: SteersmanDiskFailing
         expr: increase(steersman_raft_disk_failures_total[5m]) > 0
-        labels: {severity: critical}
+        labels: &member
+          severity: critical
+          rank: "1"
+          object: "member/{{ or $labels.member_name $labels.instance }}"
+          command: steer cluster status
         annotations:
-          summary: "The disk of member {{ $labels.instance }} is failing"
+          summary: "The disk of member {{ or $labels.member_name $labels.instance }} is failing"
           description: >-
             The member cannot write its Raft log and does not take part in the cluster. `steer cluster status` shows the error.
             Free disk space, or move the member to a healthy disk.
 
+      - alert: SteersmanMemberDiskFillingUp
+        expr: instance:member_disk_used:ratio > 0.85
+        for: 1m
+        labels: {<<: *member, severity: warning}
+        annotations:
+          summary: "The disk of member {{ or $labels.member_name $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: >-
+            A member leaves the cluster when it cannot write its Raft log. Free space on the disk of its data directory.
+
       - alert: SteersmanSlowDisk
         expr: instance:steersman_raft_save_seconds:p99_5m > 0.5
         for: 5m
-        labels: {severity: warning}
+        labels: {<<: *member, severity: warning}
         annotations:
-          summary: "Syncing the Raft log takes {{ $value | humanizeDuration }} on member {{ $labels.instance }}"
+          summary: "Syncing the Raft log takes {{ $value | humanizeDuration }} on member {{ or $labels.member_name $labels.instance }}"
           description: >-
             Every write waits for the disks of a majority of members, and a slow leader can lose its leadership. Look for other
             processes that write to this disk, or move the log to a faster disk.
 
       - alert: SteersmanLeaderChanges
         expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3
-        labels: {severity: warning}
+        labels: {<<: *cluster, severity: warning}
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times within 15 minutes"
           description: >-
@@ -67,16 +102,16 @@ groups:
       - alert: SteersmanMemberBehind
         expr: scalar(max(steersman_raft_commit_index)) - steersman_raft_applied_index > 5000
         for: 5m
-        labels: {severity: warning}
+        labels: {<<: *member, severity: warning}
         annotations:
-          summary: "Member {{ $labels.instance }} is {{ $value }} entries behind"
+          summary: "Member {{ or $labels.member_name $labels.instance }} is {{ $value }} entries behind"
           description: >-
             Reads from this member are stale, and it is not ready to become the leader. It catches up automatically unless its
             disk, CPU or network is too slow. Check its log.
 
       - alert: SteersmanStoreFull
         expr: steersman_store_live_bytes > steersman_store_quota_bytes
-        labels: {severity: critical}
+        labels: *cluster
         annotations:
           summary: "The store is full and rejects new objects"
           description: >-
@@ -86,19 +121,22 @@ groups:
       - alert: SteersmanStoreNearQuota
         expr: max(steersman_store_live_bytes / steersman_store_quota_bytes) > 0.8
         for: 5m
-        labels: {severity: warning}
+        labels: {<<: *cluster, severity: warning}
         annotations:
           summary: "The store has used {{ $value | humanizePercentage }} of its quota"
           description: >-
             New objects are rejected at 100 %. Find out which objects are accumulating (often a controller creates them in a
             loop), and delete the unused ones.
 
+      # A member saves its first snapshot a minute after its start.
       - alert: SteersmanSnapshotTooOld
-        expr: time() - steersman_snapshot_last_success_timestamp_seconds > 2 * steersman_snapshot_interval_seconds
+        expr: |
+          time() - steersman_snapshot_last_success_timestamp_seconds > 2 * steersman_snapshot_interval_seconds
+          unless on (instance) time() - process_start_time_seconds < 180
         for: 15m
-        labels: {severity: warning}
+        labels: {<<: *member, severity: warning}
         annotations:
-          summary: "Member {{ $labels.instance }} has no recent scheduled snapshot"
+          summary: "Member {{ or $labels.member_name $labels.instance }} has no recent scheduled snapshot"
           description: >-
             The member has missed a scheduled snapshot. Its log has the reason, which is usually a nearly full disk.
 
@@ -106,7 +144,11 @@ groups:
         expr: |
           time() - (max(steersman_backup_last_success_timestamp_seconds) != 0) > 36 * 3600
           unless max(steersman_backup_schedule_deadline_timestamp_seconds) != 0
-        labels: {severity: warning}
+        labels: &backups
+          severity: warning
+          rank: "3"
+          object: backups
+          command: steer backup schedule status
         annotations:
           summary: "The last complete backup is {{ $value | humanizeDuration }} old"
           description: >-
@@ -114,28 +156,34 @@ groups:
             errors. A partial backup does not count.
 
       - alert: SteersmanScheduledBackupOverdue
-        expr: time() - (max(steersman_backup_schedule_deadline_timestamp_seconds) != 0) > 0
+        expr: |
+          time() - (max(steersman_backup_schedule_deadline_timestamp_seconds) != 0) > 0
+          unless max(steersman_backup_schedule_failing) == 1
         for: 15m
-        labels: {severity: warning}
+        labels: *backups
         annotations:
           summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
           description: >-
             No backup has been completed and verified since the scheduled time. `steer backup schedule status` says why.
 
+      # The first two retries come within 6 minutes.
       - alert: SteersmanScheduledBackupFailing
         expr: max(steersman_backup_schedule_failing) == 1
-        for: 15m
-        labels: {severity: warning}
+        for: 10m
+        labels: *backups
         annotations:
           summary: Scheduled backups are failing
           description: >-
             A backup, its verification or pruning failed, or the schedule is suspended after a restore.
             `steer backup schedule status` shows the error.
 
+      # A new cluster has a day for its first backup.
       - alert: SteersmanNoBackup
-        expr: max(steersman_backup_last_success_timestamp_seconds) == 0
+        expr: |
+          max(steersman_backup_last_success_timestamp_seconds) == 0
+          unless on () time() - kube_namespace_created{namespace="kube-system"} < 86400
         for: 15m
-        labels: {severity: info}
+        labels: {<<: *backups, severity: info}
         annotations:
           summary: The cluster has never been backed up
           description: >-
@@ -145,9 +193,14 @@ groups:
         expr: |
           steersman_certificate_expiration_seconds{certificate="member"} - time() < 30 * 86400
           or kubelet_certificate_manager_client_expiration_seconds - time() < 2 * 86400
-        labels: {severity: warning}
+        labels:
+          severity: warning
+          rank: "6"
+          object: >-
+            {{ if $labels.node }}node/{{ $labels.node }}{{ else }}member/{{ or $labels.member_name $labels.instance }}{{ end }}
+          command: steer doctor
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          summary: "The certificate of {{ or $labels.member_name $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
             The certificate should have been renewed at half of its lifetime. Check the log on that host for the renewal error.
             When the certificate expires, the host loses its connection to the cluster.
@@ -157,7 +210,11 @@ groups:
         expr: |
           max by (namespace, secret) (steersman_ingress_certificate_expiration_seconds) - time()
           < clamp_max(max by (namespace, secret) (steersman_ingress_certificate_lifetime_seconds) / 4, 21 * 86400)
-        labels: {severity: warning}
+        labels:
+          severity: warning
+          rank: "6"
+          object: "secret/{{ $labels.secret }}"
+          command: "steer why -n {{ $labels.namespace }} secret/{{ $labels.secret }}"
         annotations:
           summary: "The certificate in Secret {{ $labels.namespace }}/{{ $labels.secret }} expires in {{ $value | humanizeDuration }}"
           description: >-
@@ -166,18 +223,27 @@ groups:
 
       - alert: SteersmanAuthorityExpiring
         expr: min(steersman_certificate_expiration_seconds{certificate="ca"}) - time() < 180 * 86400
-        labels: {severity: warning}
+        labels:
+          severity: warning
+          rank: "6"
+          object: cluster
+          command: steer doctor
         annotations:
           summary: "The cluster's CA expires in {{ $value | humanizeDuration }}"
           description: >-
             All certificates that the CA signed become invalid when it expires. Replace the CA and every certificate before
             then.
 
+      # The histogram leaves out the nodes' short-lived certificates. SteersmanCertificateExpiring covers those.
       - alert: KubeClientCertificateExpiration
         expr: |
           histogram_quantile(0.01, sum by (le) (rate(apiserver_client_certificate_expiration_seconds_bucket[5m]))) < 7 * 86400
         for: 5m
-        labels: {severity: warning}
+        labels:
+          severity: warning
+          rank: "6"
+          object: cluster
+          command: steer doctor
         annotations:
           summary: "A client certificate expires within a week"
           description: >-
@@ -185,9 +251,12 @@ groups:
             automatically. Find the old certificate and renew it with `steer-control pki renew`.
 
       - alert: KubeAPIErrors
-        expr: cluster:apiserver_request_errors:ratio_rate5m > 0.05
+        expr: |
+          cluster:apiserver_request_errors:ratio_rate5m > 0.05
+          unless sum(rate(apiserver_request_total{code=~"5..", verb!="CONNECT"}[1m])) == 0
+          unless on () ALERTS{alertname="SteersmanNoLeader"}
         for: 5m
-        labels: {severity: warning}
+        labels: {<<: *cluster, severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of API requests fail with a server error"
           description: >-
@@ -195,7 +264,11 @@ groups:
 
       - alert: KubeWebhookFailing
         expr: sum by (name) (increase(apiserver_admission_webhook_rejection_count{error_type="calling_webhook_error"}[10m])) > 0
-        labels: {severity: critical}
+        labels:
+          severity: critical
+          rank: "1"
+          object: "webhook/{{ $labels.name }}"
+          command: steer why
         annotations:
           summary: "Calls to the webhook {{ $labels.name }} fail, so writes are rejected"
           description: >-
@@ -206,18 +279,18 @@ groups:
       - alert: SteersmanClockJumped
         expr: steersman_clock_jump_seconds != 0
         for: 1m
-        labels: {severity: warning}
+        labels: {<<: *member, severity: warning}
         annotations:
-          summary: "The clock of member {{ $labels.instance }} jumped by {{ $value | humanizeDuration }}"
+          summary: "The clock of member {{ or $labels.member_name $labels.instance }} jumped by {{ $value | humanizeDuration }}"
           description: >-
             The member accepts the new time only after it has been stable for 5 minutes. If the time is wrong, correct it before
             then, and check that the host's time daemon is running.
 
       - alert: SteersmanAuditLost
         expr: increase(steersman_audit_lost_total[10m]) > 0
-        labels: {severity: warning}
+        labels: {<<: *member, severity: warning}
         annotations:
-          summary: "Member {{ $labels.instance }} lost audit events: {{ $labels.why }}"
+          summary: "Member {{ or $labels.member_name $labels.instance }} lost audit events: {{ $labels.why }}"
           description: >-
             Check that the directory of `--audit-log-path` is writable, has free space, and is on a fast enough disk.
 
@@ -226,16 +299,30 @@ groups:
       - alert: KubeNodeNotReady
         expr: kube_node_status_condition{condition="Ready", status="true"} == 0
         for: 1m
-        labels: {severity: critical}
+        labels: &node
+          severity: critical
+          rank: "2"
+          object: "node/{{ $labels.node }}"
+          command: "steer why node/{{ $labels.node }}"
         annotations:
           summary: "Node {{ $labels.node }} is not Ready"
           description: >-
             Its pods are replaced on other nodes if there is capacity. Run `steer describe node {{ $labels.node }}`, and check
             the host and its steer-node log. If the host is permanently lost, run `steer delete node {{ $labels.node }}`.
 
+      - alert: SteersmanNodeDiskFillingUp
+        expr: node_path:disk_used:ratio > 0.85
+        for: 1m
+        labels: {<<: *node, severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.path }} on node {{ $labels.node }} is {{ $value | humanizePercentage }} full"
+          description: >-
+            By default, the node evicts pods at 90 %. Before that, it erases trashed volumes early. Delete data, move claims to
+            another node with `steer volume move`, or enlarge the disk.
+
       - alert: SteersmanPodsFenced
         expr: increase(steersman_node_fenced_pods_total[10m]) > 0
-        labels: {severity: warning}
+        labels: {<<: *node, severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} lost the control plane and stopped its fenced pods"
           description: >-
@@ -244,7 +331,7 @@ groups:
 
       - alert: SteersmanServicesStale
         expr: increase(steersman_proxy_sync_failures_total[10m]) > 0
-        labels: {severity: critical}
+        labels: *node
         annotations:
           summary: "Service rules cannot be updated on {{ $labels.node }}"
           description: >-
@@ -254,7 +341,7 @@ groups:
       - alert: NodeMemoryHigh
         expr: node:memory_utilization:ratio > 0.9
         for: 10m
-        labels: {severity: warning}
+        labels: {<<: *node, severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
           description: >-
@@ -263,15 +350,17 @@ groups:
       - alert: KubeNodePressure
         expr: kube_node_status_condition{condition=~"(Memory|Disk|PID)Pressure",status="true"} == 1
         for: 1m
-        labels: {severity: warning}
+        labels: {<<: *node, severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} has {{ $labels.condition }}"
           description: >-
             The node evicts pods and rejects new ones. `steer describe node` shows its events.
 
       - alert: SteersmanAgentReconnects
-        expr: increase(steersman_node_sessions_total[15m]) > 5
-        labels: {severity: warning}
+        expr: |
+          increase(steersman_node_sessions_total[15m]) > 5
+          unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanLeaderChanges"}
+        labels: {<<: *node, severity: warning}
         annotations:
           summary: "The agent of {{ $labels.node }} keeps reconnecting to the control plane"
           description: >-
@@ -280,87 +369,223 @@ groups:
 
   - name: workloads
     rules:
-      - alert: KubePodCrashLooping
-        expr: max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m]) >= 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is crash looping"
-          description: >-
-            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows the log of its
-            last run. `steer describe pod` shows its exit code.
-
-      - alert: KubePodPending
-        expr: max by (namespace, pod) (kube_pod_status_phase{phase="Pending"}) == 1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "Pod {{ $labels.namespace }}/{{ $labels.pod }} has been pending for 10 minutes"
-          description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows whether it is waiting for node capacity, an
-            image or a volume.
-
-      - alert: KubeImagePull
-        expr: >-
-          max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
-          >= 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "An image of {{ $labels.namespace }}/{{ $labels.pod }} cannot be pulled"
-          description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's error. Check the image name
-            and tag, imagePullSecrets, and that the node can reach the registry.
-
+      # The counter sees only kills that the container survives, because its series ends with the container.
       - alert: ContainerOOMKilled
-        expr: increase(container_oom_events_total{container!=""}[10m]) > 0
-        labels: {severity: warning}
+        expr: |
+          group by (namespace, pod, container) (
+            increase(container_oom_events_total{container!=""}[10m]) > 0 and on (namespace, pod) kube_pod_info
+            or (
+              kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}
+              and ignoring (reason) time() - kube_pod_container_status_last_terminated_timestamp < 600
+            )
+            or (
+              kube_pod_init_container_status_last_terminated_reason{reason="OOMKilled"}
+              and ignoring (reason) time() - kube_pod_init_container_status_last_terminated_timestamp < 600
+            )
+            or (
+              kube_pod_container_status_terminated_reason{reason="OOMKilled"}
+              and on (namespace, pod) time() - kube_pod_completion_time < 600
+            )
+          )
+          unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
+        for: 30s
+        labels: &pod
+          severity: warning
+          rank: "4"
+          object: "pod/{{ $labels.pod }}"
+          command: "steer why -n {{ $labels.namespace }} pod/{{ $labels.pod }}"
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} ran out of memory"
           description: >-
             The container was OOM-killed at its memory limit. Raise resources.limits.memory, or find out why its memory usage
             has grown.
 
-      - alert: KubeServiceWithoutBackends
-        expr: kube_endpoint_address_available == 0
+      # A pod that is ready for two minutes has recovered, unless it has restarted often.
+      - alert: KubePodCrashLooping
+        expr: |
+          (
+            max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m])
+            or max_over_time(kube_pod_init_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m])
+          )
+          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          unless on (namespace, pod) (
+            min_over_time(kube_pod_status_ready{condition="true"}[2m]) == 1
+            unless on (namespace, pod) increase(kube_pod_container_status_restarts_total[30m]) > 5
+          )
+          unless on (namespace, pod, container) ALERTS{alertname="ContainerOOMKilled"}
+          unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
         for: 5m
-        labels: {severity: warning}
+        labels: *pod
+        annotations:
+          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is crash looping"
+          description: >-
+            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows the log of its
+            last run. `steer describe pod` shows its exit code.
+
+      - alert: KubeImagePull
+        expr: |
+          group by (namespace, pod, container) (
+            max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
+            or max_over_time(kube_pod_init_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
+          )
+          and on (namespace, pod) namespace_pod:kube_pod_info:not_ready
+          unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
+        for: 5m
+        labels: *pod
+        annotations:
+          summary: "An image of {{ $labels.namespace }}/{{ $labels.pod }} cannot be pulled"
+          description: >-
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's error. Check the image name
+            and tag, imagePullSecrets, and that the node can reach the registry.
+
+      - alert: KubePodPending
+        expr: |
+          max by (namespace, pod) (kube_pod_status_phase{phase="Pending"}) == 1
+          unless on (namespace, pod) time() - kube_pod_created < 60
+          unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
+          unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
+        for: 9m
+        labels: *pod
+        annotations:
+          summary: "Pod {{ $labels.namespace }}/{{ $labels.pod }} has been pending for 10 minutes"
+          description: >-
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows whether it is waiting for node capacity, an
+            image or a volume.
+
+      - alert: KubePodNotReady
+        expr: |
+          max by (namespace, pod) (kube_pod_status_phase{phase="Running"}) == 1
+          and on (namespace, pod) kube_pod_status_ready{condition="true"} == 0
+          unless on (namespace, pod) time() - kube_pod_created < 60
+          unless on (namespace, pod) kube_pod_info{created_by_kind="Job"}
+          unless on (namespace, pod) kube_pod_deletion_timestamp > time()
+          unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
+          unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
+        for: 15m
+        labels: *pod
+        annotations:
+          summary: "Pod {{ $labels.namespace }}/{{ $labels.pod }} runs, but has not been ready for 15 minutes"
+          description: >-
+            Services send it no traffic. `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the failing
+            readiness probe.
+
+      # Five minutes of requests are enough to judge a quiet route. The last minute ends the alert soon after a repair.
+      - alert: SteersmanRouteFailing
+        expr: |
+          label_replace(
+            sum_over_time(envoy_route:failed_requests:rate1m[5m]) / sum_over_time(envoy_route:requests:rate1m[5m]) > 0.05
+            and avg_over_time(envoy_route:failed_requests:rate1m[5m]) * 300 > 3
+            and envoy_route:requests:rate1m
+            unless envoy_route:failed_requests:rate1m / envoy_route:requests:rate1m <= 0.05,
+            "namespace", "$1", "envoy_route", "[^/]+/([^/]+)/.*"
+          )
+        for: 2m
+        labels:
+          severity: critical
+          rank: "5"
+          object: '{{ $labels.envoy_route | reReplaceAll "/[^/]+/" "/" | reReplaceAll "_" "." }}'
+          command: >-
+            steer why -n {{ $labels.namespace }} {{ $labels.envoy_route | reReplaceAll "/[^/]+/" "/" | reReplaceAll "_" "." }}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.envoy_route }} fail"
+          description: >-
+            Requests end with a server error, or their clients give up before the answer. Check that the route's Service has
+            ready pods, and read their logs.
+
+      - alert: SteersmanBackendUnreachable
+        expr: |
+          label_replace(
+            envoy_cluster:cancelled_requests:rate1m
+            unless envoy_cluster:cancelled_requests:rate1m
+              <= 0.05 * sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_total[1m])),
+            "namespace", "$1", "envoy_cluster_name", "([^/]+)/.*"
+          ) > 0
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
+        for: 2m
+        labels:
+          severity: critical
+          rank: "5"
+          object: 'service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|:.*" "" }}'
+          command: 'steer why -n {{ $labels.namespace }} service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|:.*" "" }}'
+        annotations:
+          summary: "The proxy cannot connect to the pods of {{ $labels.envoy_cluster_name }}"
+          description: >-
+            Clients give up while the proxy waits for a connection. Look for a NetworkPolicy that drops the traffic, or for a
+            network fault between the nodes.
+
+      - alert: KubeServiceWithoutBackends
+        expr: |
+          kube_endpoint_address_available == 0
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
+        for: 5m
+        labels:
+          severity: warning
+          rank: "5"
+          object: "service/{{ $labels.endpoint }}"
+          command: "steer why -n {{ $labels.namespace }} service/{{ $labels.endpoint }}"
         annotations:
           summary: "Service {{ $labels.namespace }}/{{ $labels.endpoint }} has no ready pod"
           description: >-
             Connections to the Service are refused. Check that its selector matches pods (`steer describe service`) and that the
             pods are Ready. Delete the Service if it is unused.
 
+      # A rollout that makes progress may take any time.
       - alert: KubeDeploymentReplicasMismatch
-        expr: kube_deployment_spec_replicas > kube_deployment_status_replicas_available
+        expr: |
+          kube_deployment_spec_replicas > kube_deployment_status_replicas_available
+          unless changes(kube_deployment_status_replicas_updated[5m]) > 0
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
         for: 10m
-        labels: {severity: warning}
+        labels: &deployment
+          severity: warning
+          rank: "5"
+          object: "deployment/{{ $labels.deployment }}"
+          command: "steer why -n {{ $labels.namespace }} deployment/{{ $labels.deployment }}"
         annotations:
           summary: "Deployment {{ $labels.namespace }}/{{ $labels.deployment }} has fewer available replicas than desired"
           description: >-
             Run `steer describe deployment` and `steer get events` to find failing pods or an exhausted quota.
 
       - alert: KubeDeploymentRolloutStuck
-        expr: kube_deployment_status_condition{condition="Progressing", status="false"} == 1
-        labels: {severity: warning}
+        expr: |
+          kube_deployment_status_condition{condition="Progressing", status="false"} == 1
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
+        labels: *deployment
         annotations:
           summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} is not progressing"
           description: >-
             The new pods do not become Ready. To roll back, run `steer rollout undo deployment/{{ $labels.deployment }} -n
             {{ $labels.namespace }}`.
 
+      # A CronJob keeps its last failed Job, which no longer matters after a later success.
       - alert: KubeJobFailed
-        expr: kube_job_failed{condition="true"} > 0
-        labels: {severity: warning}
+        expr: |
+          kube_job_failed{condition="true"} > 0
+          unless on (namespace, job_name) (
+            label_join(kube_job_owner{owner_kind="CronJob"}, "cronjob", "", "owner_name")
+            * on (namespace, job_name) group_left () max by (namespace, job_name) (kube_job_created)
+            < on (namespace, cronjob) group_left () max by (namespace, cronjob) (kube_cronjob_status_last_successful_time)
+          )
+        labels:
+          severity: warning
+          rank: "5"
+          object: "job/{{ $labels.job_name }}"
+          command: "steer why -n {{ $labels.namespace }} job/{{ $labels.job_name }}"
         annotations:
           summary: "Job {{ $labels.namespace }}/{{ $labels.job_name }} failed"
           description: >-
             Check the logs of the Job's pods. Then delete the Job to clear this alert.
 
       - alert: KubeHpaNotScaling
-        expr: kube_horizontalpodautoscaler_status_condition{condition="ScalingActive", status="false"} == 1
+        expr: |
+          kube_horizontalpodautoscaler_status_condition{condition="ScalingActive", status="false"} == 1
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
         for: 5m
-        labels: {severity: warning}
+        labels: &autoscaler
+          severity: warning
+          rank: "5"
+          object: "hpa/{{ $labels.horizontalpodautoscaler }}"
+          command: "steer why -n {{ $labels.namespace }} hpa/{{ $labels.horizontalpodautoscaler }}"
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} cannot get its metrics"
           description: >-
@@ -371,8 +596,9 @@ groups:
         expr: |
           max by (node) (kube_node_status_condition{condition="Ready", status="true"}) == 1
           unless on (node) steersman_usage_age_seconds
+          unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanMembersNotScraped"}
         for: 2m
-        labels: {severity: warning}
+        labels: {<<: *node, severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} is Ready but reports no usage metrics"
           description: >-
@@ -384,33 +610,55 @@ groups:
           kube_horizontalpodautoscaler_status_current_replicas == kube_horizontalpodautoscaler_spec_max_replicas
           and kube_horizontalpodautoscaler_spec_max_replicas > kube_horizontalpodautoscaler_spec_min_replicas
         for: 15m
-        labels: {severity: warning}
+        labels: *autoscaler
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} is at its maximum"
           description: >-
             The autoscaler cannot add pods if the load increases. Raise maxReplicas if the nodes have capacity.
 
+      # A claim that waits for its first pod has no problem.
       - alert: KubePersistentVolumeClaimPending
-        expr: kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1
+        expr: |
+          kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1
+          unless on (namespace, persistentvolumeclaim) (
+            kube_persistentvolumeclaim_info and on (storageclass) kube_storageclass_info{volume_binding_mode="WaitForFirstConsumer"}
+            unless on (namespace, persistentvolumeclaim) kube_pod_spec_volumes_persistentvolumeclaims_info
+          )
+          unless on (namespace) namespace_pod:kube_pod_info:stranded
         for: 15m
-        labels: {severity: warning}
+        labels: &claim
+          severity: warning
+          rank: "3"
+          object: "pvc/{{ $labels.persistentvolumeclaim }}"
+          command: "steer why -n {{ $labels.namespace }} pvc/{{ $labels.persistentvolumeclaim }}"
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is not bound"
           description: >-
-            `steer describe pvc` shows the reason. Either no volume matches, or the claim is waiting for a pod that uses it.
+            `steer describe pvc` shows the reason. Either no volume matches, or the claim's pod cannot be scheduled.
 
+      # A claim can also run out of space because its node's disk is full.
       - alert: KubePersistentVolumeFillingUp
-        expr: kubelet_volume_stats_available_bytes / (kubelet_volume_stats_capacity_bytes > 0) < 0.1
+        expr: |
+          min by (namespace, persistentvolumeclaim) (
+            kubelet_volume_stats_available_bytes / (kubelet_volume_stats_capacity_bytes > 0) < 0.1
+            unless (
+              kubelet_volume_stats_used_bytes / kubelet_volume_stats_capacity_bytes < 0.9
+              and on (node) node_path:disk_used:ratio > 0.85
+            )
+          )
+          unless on (namespace, persistentvolumeclaim) namespace_persistentvolumeclaim:access_mode:read_only
         for: 1m
-        labels: {severity: warning}
+        labels: *claim
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its space left"
           description: Writes fail when the volume is full. Delete data, or raise the claim's storage request.
 
       - alert: KubePersistentVolumeInodesFillingUp
-        expr: kubelet_volume_stats_inodes_free / (kubelet_volume_stats_inodes > 0) < 0.1
+        expr: |
+          min by (namespace, persistentvolumeclaim) (kubelet_volume_stats_inodes_free / (kubelet_volume_stats_inodes > 0)) < 0.1
+          unless on (namespace, persistentvolumeclaim) namespace_persistentvolumeclaim:access_mode:read_only
         for: 1m
-        labels: {severity: warning}
+        labels: *claim
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} has less than 10 % of its inodes left"
           description: No file can be created without a free inode. Delete files, or raise the claim's storage request.
@@ -419,7 +667,11 @@ groups:
         expr: |
           kube_resourcequota{type="used"} / ignoring (type) (kube_resourcequota{type="hard"} > 0) > 0.9
         for: 15m
-        labels: {severity: info}
+        labels:
+          severity: info
+          rank: "6"
+          object: "resourcequota/{{ $labels.resourcequota }}"
+          command: "steer why -n {{ $labels.namespace }} resourcequota/{{ $labels.resourcequota }}"
         annotations:
           summary: >-
             Namespace {{ $labels.namespace }} has used {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}
@@ -431,7 +683,7 @@ groups:
           sum by (namespace, pod, container) (increase(container_cpu_cfs_throttled_periods_total{container!=""}[5m]))
           / sum by (namespace, pod, container) (increase(container_cpu_cfs_periods_total{container!=""}[5m])) > 0.25
         for: 15m
-        labels: {severity: info}
+        labels: {<<: *pod, severity: info}
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is throttled by its CPU limit"
           description: >-
@@ -440,10 +692,39 @@ groups:
 
   - name: monitoring
     rules:
-      - alert: TargetDown
-        expr: up == 0
+      - alert: SteersmanMembersNotScraped
+        expr: absent(steersman_raft_is_leader) and on () up{job="kube-state-metrics"} == 1
         for: 2m
-        labels: {severity: warning}
+        labels:
+          severity: warning
+          rank: "1"
+          object: prometheus
+          command: steer monitoring status
+        annotations:
+          summary: The API answers, but Prometheus scrapes no member
+          description: >-
+            No alert about the control plane can fire. Prometheus' page /targets shows why the job apiserver fails. If the job
+            has no targets, Prometheus' log shows why their discovery fails.
+
+      # An agent's first page stands for its other pages and for its pods.
+      - alert: TargetDown
+        expr: |
+          up == 0
+          unless on (node) kube_node_status_condition{condition="Ready", status="true"} == 0
+          unless (up{metrics_path!="/metrics"} and on (node) up{job="kubelet", metrics_path="/metrics"} == 0)
+          unless on (namespace, pod) namespace_pod:kube_pod_info:not_ready
+          unless (up{job="apiserver"} and on () ALERTS{alertname="SteersmanMembersNotScraped"})
+          unless on () ALERTS{alertname="SteersmanNoLeader"}
+        for: 2m
+        labels:
+          severity: warning
+          rank: "6"
+          object: >-
+            {{ if $labels.pod }}pod/{{ $labels.pod }}
+            {{- else if $labels.node }}node/{{ $labels.node }}{{ else }}{{ or $labels.member_name $labels.instance }}{{ end }}
+          command: >-
+            steer why{{ if $labels.pod }} -n {{ $labels.namespace }} pod/{{ $labels.pod }}
+            {{- else if $labels.node }} node/{{ $labels.node }}{{ end }}
         annotations:
           summary: "{{ $labels.job }} of {{ $labels.instance }} cannot be scraped"
           description: >-

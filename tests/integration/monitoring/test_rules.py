@@ -1,21 +1,17 @@
-"""Each alert fires when it should, after the time that it should, and keeps silent otherwise: by `promtool test rules`.
+"""Each alert fires when it should and after the stated time, and is quiet otherwise.
 
-A case is what Prometheus would have scraped, every 15 seconds, in promtool's notation: "1x9" is ten times 1, "0+5x9"
-begins at 0 and grows by 5.
+This uses the installed promtool, as hosts that Ansible sets up have Debian's Prometheus. The other modules use version 3.
 """
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
 import yaml
 
-RULES = Path(__file__).parents[3] / "monitoring" / "prometheus" / "rules"
-DAY = 86400
-Series = dict[str, str]
+from tests.integration.monitoring.promtool import DAY, RULES, Series, check, expect, scenario
 
 
 class Case(NamedTuple):
@@ -30,6 +26,12 @@ class Case(NamedTuple):
 POD = 'namespace="shop",pod="web"'
 MAIN = f'{POD},container="main"'
 HPA = 'namespace="shop",horizontalpodautoscaler="web"'
+COMMON_LABELS = "alertname, alertstate, severity, rank, object, command"
+LEADER = {'steersman_raft_is_leader{instance="a"}': "1x99"}
+WITHOUT_LEADER = ("SteersmanNoLeader", "SteersmanMembersNotScraped")
+RUNNING = {f"kube_pod_info{{{POD}}}": "1x99", f'kube_pod_status_phase{{{POD},phase="Running"}}': "1x99"}
+ROUTE = 'envoy_route="ingress/shop/web"'
+BACKEND = 'envoy_cluster_name="shop/web:80"'
 CASES: dict[str, Case] = {
     "SteersmanNoLeader": Case(
         {'steersman_raft_is_leader{instance="a"}': "0x99", 'steersman_raft_is_leader{instance="b"}': "0x99"},
@@ -62,6 +64,11 @@ CASES: dict[str, Case] = {
         {'steersman_raft_disk_failures_total{instance="a"}': "3x99"},
         1,
         'instance="a"',
+    ),
+    "SteersmanMemberDiskFillingUp": Case(
+        {"steersman_member_disk_available_bytes": "14x99", "steersman_member_disk_capacity_bytes": "100x99"},
+        {"steersman_member_disk_available_bytes": "16x99", "steersman_member_disk_capacity_bytes": "100x99"},
+        1,
     ),
     "SteersmanSlowDisk": Case(
         {
@@ -130,7 +137,7 @@ CASES: dict[str, Case] = {
         15,
     ),
     "SteersmanScheduledBackupFailing": Case(
-        {"steersman_backup_schedule_failing": "1x99"}, {"steersman_backup_schedule_failing": "1x5 0x94"}, 15
+        {"steersman_backup_schedule_failing": "1x99"}, {"steersman_backup_schedule_failing": "1x23 0x94"}, 10
     ),
     "SteersmanNoBackup": Case(
         {"steersman_backup_last_success_timestamp_seconds": "0x99"},
@@ -210,6 +217,11 @@ CASES: dict[str, Case] = {
         1,
         'node="n",condition="Ready",status="true"',
     ),
+    "SteersmanNodeDiskFillingUp": Case(
+        {"steersman_node_disk_available_bytes": "14x99", "steersman_node_disk_capacity_bytes": "100x99"},
+        {"steersman_node_disk_available_bytes": "16x99", "steersman_node_disk_capacity_bytes": "100x99"},
+        1,
+    ),
     "SteersmanPodsFenced": Case(
         {'steersman_node_fenced_pods_total{node="n"}': "0 0 3x99"},
         {'steersman_node_fenced_pods_total{node="n"}': "3x99"},
@@ -240,13 +252,26 @@ CASES: dict[str, Case] = {
         5,
         'node="n"',
     ),
+    "ContainerOOMKilled": Case(
+        RUNNING | {f"container_oom_events_total{{{MAIN}}}": "0 0 1x99"},
+        RUNNING | {f"container_oom_events_total{{{MAIN}}}": "1x99"},
+        1.5,
+        MAIN,
+    ),
     "KubePodCrashLooping": Case(
-        {
+        RUNNING
+        | {
             f'kube_pod_container_status_waiting_reason{{{MAIN},reason="CrashLoopBackOff"}}': "1 _ _ 1 _ _ 1 _ _ 1 _ _ 1x99"
         },
-        {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="ContainerCreating"}}': "1x99"},
+        RUNNING | {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="ContainerCreating"}}': "1x99"},
         5,
         f'{MAIN},reason="CrashLoopBackOff"',
+    ),
+    "KubeImagePull": Case(
+        RUNNING | {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="ImagePullBackOff"}}': "1x99"},
+        RUNNING | {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="CrashLoopBackOff"}}': "1x99"},
+        5,
+        MAIN,
     ),
     "KubePodPending": Case(
         {f'kube_pod_status_phase{{{POD},phase="Pending"}}': "1x99"},
@@ -254,17 +279,26 @@ CASES: dict[str, Case] = {
         10,
         POD,
     ),
-    "KubeImagePull": Case(
-        {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="ImagePullBackOff"}}': "1x99"},
-        {f'kube_pod_container_status_waiting_reason{{{MAIN},reason="CrashLoopBackOff"}}': "1x99"},
-        5,
-        f'{MAIN},reason="ImagePullBackOff"',
+    "KubePodNotReady": Case(
+        RUNNING | {f'kube_pod_status_ready{{{POD},condition="true"}}': "0x99"},
+        RUNNING | {f'kube_pod_status_ready{{{POD},condition="true"}}': "0x20 1x80"},
+        15,
+        POD,
     ),
-    "ContainerOOMKilled": Case(
-        {f"container_oom_events_total{{{MAIN}}}": "0 0 1x99"},
-        {f"container_oom_events_total{{{MAIN}}}": "1x99"},
-        1,
-        MAIN,
+    "SteersmanRouteFailing": Case(
+        {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="503"}}': "0+9x99"},
+        {f'envoy_vhost_route_upstream_rq{{{ROUTE},envoy_response_code="404"}}': "0+9x99"},
+        3,
+        f'{ROUTE},namespace="shop"',
+    ),
+    "SteersmanBackendUnreachable": Case(
+        {f"envoy_cluster_upstream_rq_cancelled{{{BACKEND}}}": "0+9x99"},
+        {
+            f"envoy_cluster_upstream_rq_cancelled{{{BACKEND}}}": "0+1x99",
+            f"envoy_cluster_upstream_rq_total{{{BACKEND}}}": "0+99x99",
+        },
+        3,
+        f'{BACKEND},namespace="shop"',
     ),
     "KubeServiceWithoutBackends": Case(
         {'kube_endpoint_address_available{namespace="shop",endpoint="web"}': "0x99"},
@@ -368,6 +402,9 @@ CASES: dict[str, Case] = {
         16,
         MAIN,
     ),
+    "SteersmanMembersNotScraped": Case(
+        {'up{job="kube-state-metrics"}': "1x99"}, LEADER | {'up{job="kube-state-metrics"}': "1x99"}, 2
+    ),
     "TargetDown": Case(
         {'up{job="kubelet",instance="n"}': "1 1 0x99"},
         {'up{job="kubelet",instance="n"}': "1 1 0x4 1x99"},
@@ -397,62 +434,26 @@ def test_every_alert_says_how_urgent_it_is_what_happened_and_what_to_do(rule: di
     assert len(rule["annotations"]["description"]) > 50
 
 
+@pytest.mark.parametrize("rule", alerts(), ids=lambda rule: rule["alert"])
+def test_every_alert_has_the_labels_of_the_home_dashboard(rule: dict[str, Any]) -> None:
+    assert rule["labels"]["rank"] in tuple("123456")
+    assert rule["labels"]["object"]
+    assert rule["labels"]["command"].startswith("steer ")
+
+
 def test_alerts_fire_when_they_should_and_only_then(tmp_path: Path) -> None:
-    severities = {rule["alert"]: rule["labels"]["severity"] for rule in alerts()}
-    waits = {rule["alert"]: minutes(rule.get("for", "0m")) for rule in alerts()}
-    tests = []
-    for name, case in CASES.items():
-        query = f'ALERTS{{alertname="{name}",alertstate="firing"}}'
-        own = f",{case.labels}" if case.labels else ""
-        sample = {
-            "labels": f'ALERTS{{alertname="{name}",alertstate="firing",severity="{severities[name]}"{own}}}',
-            "value": 1,
-        }
-        fires = [(case.after, [sample])]
-        if waits[name]:
-            fires.insert(0, (waits[name] - 0.25, []))
-        for series, expected in ((case.firing, fires), (case.quiet, [(case.after + 1, [])])):
-            tests.append(
-                {
-                    "interval": "15s",
-                    "input_series": [{"series": one, "values": values} for one, values in series.items()],
-                    "promql_expr_test": [
-                        {"expr": query, "eval_time": f"{round(at * 60)}s", "exp_samples": samples}
-                        for at, samples in expected
-                    ],
-                }
-            )
-    check(tmp_path, tests)
+    scenarios = []
+    for rule in alerts():
+        name, case = rule["alert"], CASES[rule["alert"]]
+        query = f'count without ({COMMON_LABELS}) (ALERTS{{alertname="{name}",alertstate="firing"}})'
+        expectations = [expect(query, seconds(case.after), {f"{{{case.labels}}}": 1})]
+        if "for" in rule:
+            expectations.append(expect(query, seconds(minutes(rule["for"]) - 0.25), {}))
+        context = {} if name in WITHOUT_LEADER else LEADER
+        scenarios.append(scenario(context | case.firing, *expectations))
+        scenarios.append(scenario(context | case.quiet, expect(query, seconds(case.after + 1), {})))
+    check(tmp_path, *scenarios, program="promtool")
 
 
-def check(folder: Path, tests: list[dict[str, Any]]) -> None:
-    """Have promtool run tests of the rules."""
-    file = folder / "tests.yml"
-    file.write_text(yaml.safe_dump({"rule_files": [f"{RULES}/*.yml"], "evaluation_interval": "30s", "tests": tests}))
-    done = subprocess.run(["promtool", "test", "rules", str(file)], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
-def test_what_pods_use_is_added_up_once_though_two_pages_tell_it(tmp_path: Path) -> None:
-    page = "/metrics/cadvisor"
-    values = [
-        (f'{{{MAIN},metrics_path="{page}"}}', 5),
-        (f'{{{POD},container="side",metrics_path="{page}"}}', 2),
-        (f'{{{POD},metrics_path="{page}"}}', 9),  # the pod's own control group
-        (f'{{{MAIN},metrics_path="/metrics/resource"}}', 5),
-    ]
-    series = [
-        {"series": f"container_memory_working_set_bytes{labels}", "values": f"{value}x9"} for labels, value in values
-    ]
-    series += [
-        {"series": f"container_cpu_usage_seconds_total{labels}", "values": f"0+{value}x9"} for labels, value in values
-    ]
-    expected = {
-        "namespace_pod:container_memory_working_set_bytes:sum": 7,
-        "namespace_pod:container_cpu_usage_seconds:rate1m": 7 / 15,
-    }
-    queries = [
-        {"expr": name, "eval_time": "2m", "exp_samples": [{"labels": f"{name}{{{POD}}}", "value": value}]}
-        for name, value in expected.items()
-    ]
-    check(tmp_path, [{"interval": "15s", "input_series": series, "promql_expr_test": queries}])
+def seconds(after_minutes: float) -> str:
+    return f"{round(after_minutes * 60)}s"

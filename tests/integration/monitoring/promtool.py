@@ -1,0 +1,61 @@
+"""Runs `promtool test rules`.
+
+Series are what Prometheus would have scraped, in promtool's notation: "1x9" is ten times 1, "0+5x9" begins at 0 and grows
+by 5, "_x9" is nine missing samples, and "stale" ends a series. Its clock begins at 0.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+ROOT = Path(__file__).parents[3]
+RULES = ROOT / "monitoring" / "prometheus" / "rules"
+VERSION_3 = ROOT / ".tools" / "promtool" / "usr" / "bin" / "promtool"
+NEWEST = VERSION_3 if VERSION_3.exists() else "promtool"  # scripts/setup finds version 3 only on Debian
+DAY = 86400
+Series = dict[str, str]
+Test = dict[str, Any]
+
+
+def expect(query: str, at: str, samples: Mapping[str, float]) -> Test:
+    """The samples that a query must have at a time, by their labels."""
+    expected = [{"labels": labels, "value": value} for labels, value in samples.items()]
+    return {"expr": query, "eval_time": at, "exp_samples": expected}
+
+
+def firing(at: str, *alerts: str) -> Test:
+    """All alerts that fire at a time, each as "NAME OBJECT"."""
+    samples = {'{{alertname="{}",object="{}"}}'.format(*alert.split()): 1 for alert in alerts}
+    return expect('count by (alertname, object) (ALERTS{alertstate="firing"})', at, samples)
+
+
+def scenario(series: Series, *expectations: Test, interval: str = "15s") -> Test:
+    inputs = [{"series": name, "values": values} for name, values in series.items()]
+    return {"interval": interval, "input_series": inputs, "promql_expr_test": list(expectations)}
+
+
+def check(
+    directory: Path,
+    *scenarios: Test,
+    every: str = "30s",
+    files: Iterable[str] = ("recording.yml", "alerts.yml"),
+    program: str | Path = NEWEST,
+) -> None:
+    """Evaluate the rules at the interval `every`, and fail unless the scenarios are as expected."""
+    paths = [RULES / file for file in files]
+    order = [group["name"] for path in paths for group in yaml.load(path.read_text(), yaml.CSafeLoader)["groups"]]
+    document = {
+        "rule_files": list(map(str, paths)),
+        "evaluation_interval": every,
+        "group_eval_order": order,
+        "tests": list(scenarios),
+    }
+    (directory / "tests.yml").write_text(yaml.safe_dump(document))
+    command = [program, "test", "rules", directory / "tests.yml"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr

@@ -1,0 +1,235 @@
+"""All alerts together, in situations that take too long for a lab: symptoms, false alarms, and rules that need days."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.integration.monitoring.promtool import DAY, Series, check, expect, firing, scenario
+
+ALWAYS, NEVER = "1x200", "0x200"
+LEADER = {'steersman_raft_is_leader{instance="a"}': ALWAYS}
+WEB = 'namespace="shop",deployment="web"'
+CLAIM = 'namespace="shop",persistentvolumeclaim="data"'
+
+
+def pod(name: str, *, phase: str = "Running", ready: str = NEVER, node: str = "n", created: int = -DAY) -> Series:
+    """A pod of the ReplicaSet shop/web-1."""
+    labels = f'namespace="shop",pod="{name}"'
+    return {
+        f'kube_pod_info{{{labels},node="{node}",created_by_kind="ReplicaSet",created_by_name="web-1"}}': ALWAYS,
+        f"kube_pod_created{{{labels}}}": f"{created}x200",
+        f'kube_pod_status_phase{{{labels},phase="{phase}"}}': ALWAYS,
+        f'kube_pod_status_ready{{{labels},condition="true"}}': ready,
+    }
+
+
+def container(metric: str, values: str, reason: str = "", *, pod_name: str = "web", kind: str = "container") -> Series:
+    labels = f'namespace="shop",pod="{pod_name}",container="main",reason="{reason}"'
+    return {f"kube_pod_{kind}_status_{metric}{{{labels}}}": values}
+
+
+def deployment(available: str, updated: str = "9x200") -> Series:
+    return {
+        f"kube_deployment_spec_replicas{{{WEB}}}": "9x200",
+        f"kube_deployment_status_replicas_available{{{WEB}}}": available,
+        f"kube_deployment_status_replicas_updated{{{WEB}}}": updated,
+    }
+
+
+def agent(up: str) -> Series:
+    pages = ("/metrics", "/metrics/cadvisor", "/metrics/resource")
+    kubelet = {f'up{{job="kubelet",node="n",metrics_path="{page}"}}': up for page in pages}
+    return kubelet | {'up{job="envoy",node="n"}': up}
+
+
+def node(ready: str) -> Series:
+    return {'kube_node_status_condition{node="n",condition="Ready",status="true"}': ready}
+
+
+def fires(directory: Path, series: Series, at: str, *alerts: str) -> None:
+    """In a cluster with a leader, exactly these alerts fire."""
+    check(directory, scenario(LEADER | series, firing(at, *alerts)), every="1m")
+
+
+# --- one cause gives one page ---
+
+
+def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
+    series = node(NEVER) | agent(NEVER) | deployment(NEVER) | pod("left") | pod("new", phase="Pending", node="")
+    series['kube_pod_status_unschedulable{namespace="shop",pod="new"}'] = ALWAYS
+    series['kube_endpoint_address_available{namespace="shop",endpoint="web"}'] = NEVER
+    series['up{job="pods",namespace="shop",pod="left",node="n"}'] = NEVER
+    fires(tmp_path, series, "20m", "KubeNodeNotReady node/n")
+
+
+def test_a_dead_node_does_not_hide_a_crash_loop_on_another_node(tmp_path: Path) -> None:
+    series = node(NEVER) | pod("web", node="other") | container("waiting_reason", ALWAYS, "CrashLoopBackOff")
+    fires(tmp_path, series, "6m", "KubeNodeNotReady node/n", "KubePodCrashLooping pod/web")
+
+
+def test_lost_quorum_has_one_alert(tmp_path: Path) -> None:
+    series = node(ALWAYS) | agent(NEVER)
+    series |= {'steersman_raft_is_leader{instance="a"}': NEVER, 'up{job="apiserver",instance="b"}': NEVER}
+    series['apiserver_request_total{code="503"}'] = "0+1x200"
+    fires(tmp_path, series, "10m", "SteersmanNoLeader cluster")
+
+
+def test_a_dead_single_member_is_reported_as_no_leader(tmp_path: Path) -> None:
+    series = {'up{job="kube-state-metrics"}': NEVER, 'up{job="apiserver",instance="a"}': NEVER} | agent(NEVER)
+    check(tmp_path, scenario(series, firing("5m", "SteersmanNoLeader cluster")))
+
+
+def test_failed_discovery_is_not_reported_as_no_leader(tmp_path: Path) -> None:
+    series = {'up{job="kube-state-metrics"}': ALWAYS} | node(ALWAYS)
+    check(tmp_path, scenario(series, firing("5m", "SteersmanMembersNotScraped prometheus")))
+
+
+def test_an_agent_that_cannot_be_scraped_has_one_alert(tmp_path: Path) -> None:
+    fires(tmp_path, agent(NEVER), "5m", "TargetDown node/n")
+
+
+def test_three_pods_stand_for_a_crashing_deployment(tmp_path: Path) -> None:
+    series = deployment(NEVER)
+    for number in range(9):
+        series |= pod(f"web-{number}", created=number - DAY)
+        series |= container("waiting_reason", ALWAYS, "CrashLoopBackOff", pod_name=f"web-{number}")
+    pods = [f"KubePodCrashLooping pod/web-{number}" for number in range(3)]
+    fires(tmp_path, series, "20m", *pods, "KubeDeploymentReplicasMismatch deployment/web")
+
+
+def test_a_full_disk_is_not_reported_for_each_claim_on_it(tmp_path: Path) -> None:
+    series = {
+        'steersman_node_disk_available_bytes{node="n",path="/data"}': ALWAYS,
+        'steersman_node_disk_capacity_bytes{node="n",path="/data"}': "1000x200",
+        f'kubelet_volume_stats_available_bytes{{{CLAIM},node="n"}}': ALWAYS,
+        f'kubelet_volume_stats_used_bytes{{{CLAIM},node="n"}}': "20x200",
+        f'kubelet_volume_stats_capacity_bytes{{{CLAIM},node="n"}}': "100x200",
+    }
+    fires(tmp_path, series, "3m", "SteersmanNodeDiskFillingUp node/n")
+
+
+# --- faults that are easy to miss ---
+
+
+def test_an_oom_kill_that_ends_the_container_fires_instead_of_the_crash_loop(tmp_path: Path) -> None:
+    series = pod("web") | container("waiting_reason", ALWAYS, "CrashLoopBackOff")
+    series |= container("last_terminated_reason", ALWAYS, "OOMKilled")
+    series |= container("last_terminated_timestamp", "0+15x200")
+    fires(tmp_path, series, "8m", "ContainerOOMKilled pod/web")
+
+
+def test_a_crash_loop_fires_although_the_container_runs_in_between(tmp_path: Path) -> None:
+    series = pod("web", ready="0x1 1x13 " * 12) | container(
+        "waiting_reason", "1 1 stale _x13 " * 12, "CrashLoopBackOff"
+    )
+    series |= container("restarts_total", " ".join(f"{count}x15" for count in range(12)))
+    check(tmp_path, scenario(LEADER | series, firing("31m", "KubePodCrashLooping pod/web")))
+
+
+def test_a_crashing_init_container_fires(tmp_path: Path) -> None:
+    series = pod("web", phase="Pending") | container(
+        "waiting_reason", ALWAYS, "CrashLoopBackOff", kind="init_container"
+    )
+    fires(tmp_path, series, "12m", "KubePodCrashLooping pod/web")
+
+
+def test_a_running_pod_that_never_becomes_ready_fires(tmp_path: Path) -> None:
+    fires(tmp_path, pod("web") | pod("other", ready=ALWAYS), "16m", "KubePodNotReady pod/web")
+
+
+def test_a_route_whose_clients_give_up_fires(tmp_path: Path) -> None:
+    route = 'envoy_route="httproute/shop/web_v2"'
+    series = {
+        f"envoy_vhost_route_upstream_rq_total{{{route}}}": "100+15x200",
+        f'envoy_vhost_route_upstream_rq{{{route},envoy_response_code="200"}}': "100x200",
+    }
+    fires(tmp_path, series, "4m", "SteersmanRouteFailing httproute/web.v2")
+
+
+# --- false alarms ---
+
+
+def test_a_slow_rollout_is_quiet(tmp_path: Path) -> None:
+    fires(tmp_path, deployment("8x200", " ".join(f"{count}x15" for count in range(9))), "20m")
+
+
+def test_a_pod_that_crashed_while_it_started_is_quiet(tmp_path: Path) -> None:
+    series = pod("web", ready="0x4 1x200") | container("waiting_reason", "1x4 stale", "CrashLoopBackOff")
+    series |= container("restarts_total", "0 1 2 2 3x200")
+    check(tmp_path, scenario(LEADER | series, firing("5m30s")))
+
+
+def test_a_full_read_only_claim_is_quiet(tmp_path: Path) -> None:
+    series = {
+        f"kubelet_volume_stats_available_bytes{{{CLAIM}}}": NEVER,
+        f"kubelet_volume_stats_capacity_bytes{{{CLAIM}}}": "100x200",
+        f'kube_persistentvolumeclaim_access_mode{{{CLAIM},access_mode="ReadOnlyMany"}}': ALWAYS,
+    }
+    fires(tmp_path, series, "3m")
+
+
+def test_a_claim_that_waits_for_its_first_pod_is_quiet(tmp_path: Path) -> None:
+    series = {
+        f'kube_persistentvolumeclaim_status_phase{{{CLAIM},phase="Pending"}}': ALWAYS,
+        f'kube_persistentvolumeclaim_info{{{CLAIM},storageclass="local"}}': ALWAYS,
+        'kube_storageclass_info{storageclass="local",volume_binding_mode="WaitForFirstConsumer"}': ALWAYS,
+    }
+    fires(tmp_path, series, "16m")
+
+
+def test_a_cronjobs_failure_ends_with_its_next_success(tmp_path: Path) -> None:
+    job = 'namespace="shop",job_name="report-1"'
+    series = {
+        f'kube_job_failed{{{job},condition="true"}}': ALWAYS,
+        f'kube_job_owner{{{job},owner_kind="CronJob",owner_name="report"}}': ALWAYS,
+        f"kube_job_created{{{job}}}": NEVER,
+        'kube_cronjob_status_last_successful_time{namespace="shop",cronjob="report"}': "-60x8 120x200",
+    }
+    check(tmp_path, scenario(LEADER | series, firing("1m", "KubeJobFailed job/report-1"), firing("3m")))
+
+
+def test_a_request_that_succeeds_after_a_retry_has_not_failed(tmp_path: Path) -> None:
+    route = 'envoy_route="ingress/shop/web"'
+    series = {
+        f"envoy_vhost_route_upstream_rq_total{{{route}}}": "0+30x200",
+        f"envoy_vhost_route_upstream_rq_retry{{{route}}}": "0+15x200",
+        f'envoy_vhost_route_upstream_rq{{{route},envoy_response_code="200"}}': "0+15x200",
+    }
+    fires(tmp_path, series, "4m")
+
+
+# --- days, with a sample every six hours ---
+
+
+def over_days(directory: Path, series: Series, *expectations: dict[str, object]) -> None:
+    check(directory, scenario(LEADER | series, *expectations, interval="6h"), every="6h")
+
+
+def test_a_node_that_renews_its_certificate_never_alerts(tmp_path: Path) -> None:
+    renewed = " ".join(f"{round((7 + 3.5 * renewals) * DAY)}x13" for renewals in range(4))
+    series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': renewed}
+    over_days(tmp_path, series, expect("count_over_time(ALERTS[13d])", "13d", {}))
+
+
+def test_a_node_that_cannot_renew_alerts_two_days_before_the_expiry(tmp_path: Path) -> None:
+    series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': f"{7 * DAY}x28"}
+    over_days(tmp_path, series, firing("5d"), firing("5d6h", "SteersmanCertificateExpiring node/n"))
+
+
+def test_a_new_cluster_has_a_day_for_its_first_backup(tmp_path: Path) -> None:
+    series = {"steersman_backup_last_success_timestamp_seconds": NEVER}
+    series['kube_namespace_created{namespace="kube-system"}'] = NEVER
+    over_days(tmp_path, series, expect("ALERTS", "18h", {}), firing("30h", "SteersmanNoBackup backups"))
+
+
+def test_manual_backups_that_stop_alert_after_36_hours(tmp_path: Path) -> None:
+    series = {"steersman_backup_last_success_timestamp_seconds": f"1x3 {DAY}x3 {2 * DAY}x20"}
+    over_days(tmp_path, series, firing("3d12h"), firing("3d18h", "SteersmanBackupTooOld backups"))
+
+
+def test_a_weekly_backup_alerts_only_when_it_is_overdue(tmp_path: Path) -> None:
+    series = {
+        "steersman_backup_last_success_timestamp_seconds": ALWAYS,
+        "steersman_backup_schedule_deadline_timestamp_seconds": f"{7 * DAY}x40",
+    }
+    over_days(tmp_path, series, firing("7d"), firing("7d12h", "SteersmanScheduledBackupOverdue backups"))
