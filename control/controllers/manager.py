@@ -18,6 +18,7 @@ from typing import Any, Final
 from control.controllers.framework.controller import Controller, ControllerContext
 from control.controllers.framework.informers import Informers
 from control.controllers.framework.runtime import ControllerRuntime
+from control.controllers.requests import counted
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
 from control.views.kinds import Pod
@@ -105,13 +106,14 @@ class ControllerManager:
         without: Collection[str] = (),
         extender: Extender | None = None,
     ) -> None:
-        self._client = client
+        self._client = counted(client, "controllers", clock)
+        self._scheduler_client = counted(client, "scheduler", clock)
         self._clock = clock
         self._options: Mapping[type, object] = {type(settings): settings for settings in options}
         self._kinds_changed = kinds_changed
         self._without = without
         self._extender = extender
-        self.informers = Informers(client, entropy)
+        self.informers = Informers(self._client, entropy)
         self.recorders: list[EventRecorder] = []
         self.runtimes: list[ControllerRuntime[Any, Any]] = []
         self.scheduler: Scheduler | None = None
@@ -141,7 +143,7 @@ class ControllerManager:
         context = ControllerContext(self._client, self._clock, self.informers)
         controllers = list(self._controllers(context))
         self.scheduler = Scheduler(
-            self._client,
+            self._scheduler_client,
             context.cache(Pod),
             context.cache(Node),
             context.cache(Namespace),

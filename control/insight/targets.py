@@ -10,6 +10,8 @@ the same relabelling rules work with both. The roles follow Prometheus' document
     endpointslice   the same from EndpointSlices
     ingress         each path of each host
 
+A member's target also has the label `__meta_steersman_member_name`.
+
 The last-applied annotation is omitted. It holds a whole manifest, which a scraping client does not need to read.
 
 The functions that build target groups are pure. `Targets` caches each role's page until its objects change, and drops
@@ -37,6 +39,7 @@ Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}
 
 CONTENT_TYPE: Final = "application/json"
 META: Final = "__meta_kubernetes_"
+MEMBER_NAME: Final = "__meta_steersman_member_name"
 SERVICE_NAME: Final = "kubernetes.io/service-name"
 NODE_ADDRESSES: Final = ("InternalIP", "ExternalIP", "LegacyHostIP", "Hostname")  # the first that a node has is scraped
 
@@ -326,10 +329,16 @@ ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # the kind that a role lists, t
 
 
 class Targets:
-    """Renders and caches the pages. `list_kind` returns the objects of a kind from this member's local state."""
+    """Renders and caches the pages. `list_kind` returns the objects of a kind from this member's local state.
 
-    def __init__(self, list_kind: Callable[[str], Sequence[KeyValue]]) -> None:
+    `members` returns the members' names by their REST address.
+    """
+
+    def __init__(
+        self, list_kind: Callable[[str], Sequence[KeyValue]], members: Callable[[], Mapping[str, str]] = dict
+    ) -> None:
         self._list_kind = list_kind
+        self._members = members
         self._cache: dict[str, tuple[object, bytes]] = {}
         self._render_lock = asyncio.Lock()
         self._expiry_timer: asyncio.TimerHandle | None = None
@@ -342,13 +351,19 @@ class Targets:
             self._expiry_timer = asyncio.get_running_loop().call_later(CACHE_TTL_S, self._cache.clear)
             stored = {kind: self._list_kind(kind) for kind in ROLES[role]}
             # This detects every change: a write raises a kind's newest revision, and a deletion lowers its count.
-            fingerprint = [(len(kvs), max((kv.mod_revision for kv in kvs), default=0)) for kvs in stored.values()]
+            versions = [(len(kvs), max((kv.mod_revision for kv in kvs), default=0)) for kvs in stored.values()]
+            members = self._members()
+            fingerprint = versions, members
             cached = self._cache.get(role)
             if cached is None or cached[0] != fingerprint:
-                cached = self._cache[role] = fingerprint, await asyncio.to_thread(_page, role, stored)
+                cached = self._cache[role] = fingerprint, await asyncio.to_thread(_page, role, stored, members)
             return cached[1]
 
 
-def _page(role: str, stored: Mapping[str, Sequence[KeyValue]]) -> bytes:
+def _page(role: str, stored: Mapping[str, Sequence[KeyValue]], members: Mapping[str, str]) -> bytes:
     documents = {kind: [msgspec.json.decode(kv.value) for kv in kvs] for kind, kvs in stored.items()}
-    return msgspec.json.encode(groups(role, Objects(documents)))
+    target_groups = groups(role, Objects(documents))
+    for group in target_groups:
+        if (name := members.get(group["targets"][0])) is not None:
+            group["labels"] = group["labels"] | {MEMBER_NAME: name}
+    return msgspec.json.encode(target_groups)

@@ -87,6 +87,7 @@ from control.insight.targets import ROLES, Targets
 from control.member import backups, peerversions, record, startup
 from control.member.certificate import ServingCertificate
 from control.member.clusterview import ClusterView
+from control.member.diskspace import export_disk_space
 from control.member.health import checks
 from control.member.leader import LeaderTasks
 from control.member.storage import backend
@@ -275,7 +276,8 @@ class Member:
         self.registry.register(self.metrics_cache)
         resource.register(self.context, self.metrics_cache, self._ask_usage)
         self._state = Collector(self._stored, lambda: self.store.revision)
-        self._targets = Targets(self._stored)
+        self._targets = Targets(self._stored, self.members.names_by_rest_address)
+        export_disk_space(config.data_dir, self.registry)
 
     def _build_sessions(self) -> None:
         config, clock, entropy = self.config, self.clock, self.entropy

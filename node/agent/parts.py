@@ -32,6 +32,7 @@ from node.metrics.claims import ClaimUsage
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import Sampler
+from node.metrics.storage import StorageUsage
 from node.metrics.surges import SurgeWatch
 from node.metrics.usage import Reader, Size
 from node.network.dataplane import DataPlane
@@ -258,6 +259,9 @@ class Parts:
             self.clock,
             self.sleep,
         )
+        self.storage_usage = StorageUsage(
+            signals.directories, self.assignments.objects["TrashedVolume"], in_thread, self.clock
+        )
         self.evictions = EvictionManager(
             config.pressure,
             self.pod_host,
@@ -325,6 +329,7 @@ class Parts:
             },
             claims=self.claim_usage.render,
             volumes=self.claim_usage.of_pod,
+            storage=self.storage_usage.render,
             proxy=data_plane.envoy.metrics,
             room=self.room.of_disk,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),

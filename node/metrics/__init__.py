@@ -4,6 +4,7 @@
     usage       takes a snapshot of all usage           sampler     sends periodic samples to the leader
     cadvisor, resource, summary     render the kubelet's endpoints from a snapshot
     pages       maps paths to endpoints                 surges      reports a sudden rise in CPU usage
+    claims      measures claims                         storage     measures the disks and the trash
 
 The pages are served by the kubelet API (`node.kubeletapi`), and through the control plane (nodes/proxy) over a stream that
 the agent opens. The metrics are also on the agent's loopback listener (`node.kubeletapi.listeners`, `formerport`).

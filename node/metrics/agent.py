@@ -25,6 +25,8 @@ class NodeMetrics:
             buckets=START_BUCKETS,
             registry=registry,
         )
+        for phase in ("volumes", "total"):
+            self.phase.labels(phase)  # a rate misses the first increase of a new series
         self.pulls = Counter(
             "steersman_node_image_pulls_total", "Image pulls by outcome.", ("outcome",), registry=registry
         )

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from node.metrics.cgroups import Cgroup
+from node.metrics.cgroups import Cgroup, DiskIo
 from node.metrics.exposition import Page, labels
 from node.metrics.host import Filesystem, Interface
-from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
+from node.metrics.usage import ContainerReading, PodReading, Readings
 
 COUNTER, GAUGE = "counter", "gauge"
 S_PER_NS: Final = 1e-9
@@ -83,16 +83,17 @@ def render(readings: Readings, identity: Mapping[str, str]) -> str:
         labels({"kernelVersion": identity.get("kernel", ""), "osVersion": identity.get("os", "")}),
         1,
     )
-    _node(page, readings.node, identity, at)
+    _node(page, readings, identity, at)
     for pod in readings.pods:
-        _pod(page, pod, at)
+        _pod(page, pod, readings, at)
         for container in pod.containers:
-            _container(page, container, readings.node.disk, at)
+            _container(page, container, readings, at)
     page.add("container_scrape_error", "", 0)
     return page.text()
 
 
-def _node(page: Page, node: NodeReading, identity: Mapping[str, str], at: float) -> None:
+def _node(page: Page, readings: Readings, identity: Mapping[str, str], at: float) -> None:
+    node = readings.node
     machine = labels({name: identity.get(name, "") for name in ("boot_id", "machine_id", "system_uuid")})
     page.add("machine_cpu_cores", machine, node.cpus)
     page.add("machine_memory_bytes", machine, node.memory)
@@ -100,6 +101,7 @@ def _node(page: Page, node: NodeReading, identity: Mapping[str, str], at: float)
     page.add("machine_scrape_error", "", 0)
     base_labels = {"container": "", "id": "/", "image": "", "name": "", "namespace": "", "pod": ""}
     _usage(page, base_labels, node.cgroup)
+    _disk_io(page, base_labels, node.cgroup, readings)
     _interfaces(page, base_labels, node.interfaces)
     _disk(page, base_labels, node.disk, node.disk)
     label_text = labels(base_labels)
@@ -107,22 +109,24 @@ def _node(page: Page, node: NodeReading, identity: Mapping[str, str], at: float)
     page.add("container_start_time_seconds", label_text, node.started_at.timestamp())
 
 
-def _pod(page: Page, pod: PodReading, at: float) -> None:
+def _pod(page: Page, pod: PodReading, readings: Readings, at: float) -> None:
     base_labels = _labels("", pod.path, "", "", pod.namespace, pod.name)
     label_text = labels(base_labels)
     _usage(page, base_labels, pod.cgroup)
+    _disk_io(page, base_labels, pod.cgroup, readings)
     _limits(page, label_text, pod.cgroup)
     _interfaces(page, base_labels, pod.interfaces or ())
     page.add("container_last_seen", label_text, at)
     page.add("container_start_time_seconds", label_text, pod.started_at.timestamp())
 
 
-def _container(page: Page, reading: ContainerReading, disk: Filesystem, at: float) -> None:
+def _container(page: Page, reading: ContainerReading, readings: Readings, at: float) -> None:
     container, cgroup = reading.container, reading.cgroup
     key = container.key
     base_labels = _labels(key.container, reading.path, container.image, container.id, key.namespace, key.pod)
     label_text = labels(base_labels)
     _usage(page, base_labels, cgroup)
+    _disk_io(page, base_labels, cgroup, readings)
     _limits(page, label_text, cgroup)
     page.add("container_file_descriptors", label_text, reading.files)
     page.add("container_sockets", label_text, reading.sockets)
@@ -130,7 +134,7 @@ def _container(page: Page, reading: ContainerReading, disk: Filesystem, at: floa
     page.add("container_threads", label_text, cgroup.threads)
     page.add("container_threads_max", label_text, cgroup.threads_max)
     if reading.layer is not None:
-        _disk(page, base_labels, reading.layer, disk)
+        _disk(page, base_labels, reading.layer, readings.node.disk)
     page.add("container_last_seen", label_text, at)
     page.add("container_start_time_seconds", label_text, container.started_at.timestamp())
 
@@ -162,13 +166,17 @@ def _usage(page: Page, base_labels: Mapping[str, str], cgroup: Cgroup) -> None:
             count,
         )
     add("container_oom_events_total", label_text, cgroup.oom_kills)
-    for name, amount in (
-        ("reads_bytes", cgroup.read_bytes),
-        ("reads", cgroup.reads),
-        ("writes_bytes", cgroup.written_bytes),
-        ("writes", cgroup.writes),
-    ):
-        add(f"container_fs_{name}_total", labels({**base_labels, "device": ""}), amount)
+
+
+def _disk_io(page: Page, base_labels: Mapping[str, str], cgroup: Cgroup, readings: Readings) -> None:
+    """A cgroup that has not used a disk yet has zeros for the node's disk."""
+    disks = {readings.block_devices.get(number) or number: counts for number, counts in cgroup.disks.items()}
+    for device, counts in (disks or {readings.node.disk_name: DiskIo()}).items():
+        label_text = labels({**base_labels, "device": device})
+        page.add("container_fs_reads_bytes_total", label_text, counts.read_bytes)
+        page.add("container_fs_reads_total", label_text, counts.reads)
+        page.add("container_fs_writes_bytes_total", label_text, counts.written_bytes)
+        page.add("container_fs_writes_total", label_text, counts.writes)
 
 
 def _limits(page: Page, label_text: str, cgroup: Cgroup) -> None:

@@ -8,8 +8,8 @@ the memory controller. The kernel shows "no limit" as "max" or a huge number, an
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
 
 TICK_NS: Final = 10_000_000  # cpuacct.stat counts in USER_HZ ticks, which are hundredths of a second
 UNLIMITED: Final = 1 << 62  # cgroup v1 reports "no limit" as a number above this
@@ -57,6 +57,15 @@ FULL_2: Final = (
 )
 
 
+class DiskIo(NamedTuple):
+    """A cgroup's transfers to and from one block device."""
+
+    read_bytes: int = 0
+    written_bytes: int = 0
+    reads: int = 0
+    writes: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class Cgroup:
     """One reading of a cgroup. Times are in nanoseconds and memory is in bytes. Counters start at the cgroup's creation."""
@@ -87,10 +96,7 @@ class Cgroup:
     processes: int = 0
     threads: int = 0
     threads_max: int = 0  # 0: no limit
-    read_bytes: int = 0
-    written_bytes: int = 0
-    reads: int = 0
-    writes: int = 0
+    disks: Mapping[str, DiskIo] = field(default_factory=dict)  # by the device's number, such as "8:0"
 
     @property
     def working_set(self) -> int:
@@ -106,9 +112,6 @@ def parse_1(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
     memory = keyed(files.get("memory.stat", ""))
     ticks = keyed(files.get("cpuacct.stat", ""))
     quota = keyed(files.get("cpu.stat", ""))
-    io_bytes, operations = (
-        _blkio(files.get(f"blkio.throttle.io_{name}", "")) for name in ("service_bytes", "serviced")
-    )
     swap = memory.get("total_swap", memory.get("swap", 0))
 
     def total(name: str) -> int:
@@ -141,10 +144,7 @@ def parse_1(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
         processes=files.get("cgroup.procs", "").count("\n"),
         threads=number(files.get("pids.current", "")),
         threads_max=number(files.get("pids.max", "")),
-        read_bytes=io_bytes.get("Read", 0),
-        written_bytes=io_bytes.get("Write", 0),
-        reads=operations.get("Read", 0),
-        writes=operations.get("Write", 0),
+        disks=_blkio(files.get("blkio.throttle.io_service_bytes", ""), files.get("blkio.throttle.io_serviced", "")),
     )
 
 
@@ -157,7 +157,6 @@ def parse_2(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
     memory = keyed(files.get("memory.stat", ""))
     events = keyed(files.get("memory.events", ""))
     quota, _, period = files.get("cpu.max", "").partition(" ")
-    disk = _io(files.get("io.stat", ""))
     return Cgroup(
         cpu_ns=cpu.get("usage_usec", 0) * 1000,
         memory_usage=number(usage),
@@ -185,10 +184,7 @@ def parse_2(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
         processes=files.get("cgroup.procs", "").count("\n"),
         threads=number(files.get("pids.current", "")),
         threads_max=number(files.get("pids.max", "")),
-        read_bytes=disk.get("rbytes", 0),
-        written_bytes=disk.get("wbytes", 0),
-        reads=disk.get("rios", 0),
-        writes=disk.get("wios", 0),
+        disks=_io(files.get("io.stat", "")),
     )
 
 
@@ -223,22 +219,31 @@ def shares_of_weight(weight: int) -> int:
     return 2 + ((weight - 1) * 262_142) // 9_999 if weight else 0
 
 
-def _blkio(text: str) -> dict[str, int]:
-    """Sum lines like "8:0 Read 4096" by operation, over all devices."""
-    totals: dict[str, int] = {}
+def _blkio(bytes_text: str, operations_text: str) -> dict[str, DiskIo]:
+    """Parse two files with lines like "8:0 Read 4096"."""
+    sizes, operations = _by_device(bytes_text), _by_device(operations_text)
+    disks = {}
+    for device, size in sizes.items():
+        count = operations.get(device, {})
+        disks[device] = DiskIo(size.get("Read", 0), size.get("Write", 0), count.get("Read", 0), count.get("Write", 0))
+    return disks
+
+
+def _by_device(text: str) -> dict[str, dict[str, int]]:
+    devices: dict[str, dict[str, int]] = {}
     for line in text.splitlines():
         parts = line.split()
-        if len(parts) == 3 and parts[2].isdecimal():
-            totals[parts[1]] = totals.get(parts[1], 0) + int(parts[2])
-    return totals
+        if len(parts) == 3:
+            devices.setdefault(parts[0], {})[parts[1]] = number(parts[2])
+    return devices
 
 
-def _io(text: str) -> dict[str, int]:
-    """Sum lines like "8:0 rbytes=4096 wbytes=0 …" by name, over all devices."""
-    totals: dict[str, int] = {}
+def _io(text: str) -> dict[str, DiskIo]:
+    """Parse lines like "8:0 rbytes=4096 wbytes=0 …"."""
+    disks = {}
     for line in text.splitlines():
-        for pair in line.split()[1:]:
-            name, _, value = pair.partition("=")
-            if value.isdecimal():
-                totals[name] = totals.get(name, 0) + int(value)
-    return totals
+        device, _, pairs = line.partition(" ")
+        values = keyed(pairs.replace(" ", "\n").replace("=", " "))
+        if values:
+            disks[device] = DiskIo(*(values.get(name, 0) for name in ("rbytes", "wbytes", "rios", "wios")))
+    return disks

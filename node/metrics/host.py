@@ -111,6 +111,17 @@ def filesystem(path: Path) -> Filesystem:
     )
 
 
+def block_device(number: str, devices: Path = Path("/sys/dev/block")) -> str:
+    """Return the path of the disk with a number such as "8:0", or "" if it is no block device.
+
+    A partition gives its disk, because cgroups count by disk.
+    """
+    device = (devices / number).resolve()
+    if not device.exists():
+        return ""
+    return f"/dev/{device.parent.name if (device / 'partition').exists() else device.name}"
+
+
 class DeletedFile(NamedTuple):
     """A file that is deleted but open. `device` is None for a file in the container's own root file system."""
 
@@ -173,6 +184,11 @@ class Host:
     def disk(self) -> Filesystem:
         """Return the file system that the agent's data is on."""
         return filesystem(self._data_dir)
+
+    def disk_name(self) -> str:
+        """Return the disk that the agent's data is on, as `block_device` does."""
+        device = self._data_dir.stat().st_dev
+        return block_device(f"{os.major(device)}:{os.minor(device)}")
 
     def stalls(self, path: str) -> dict[str, Stall]:
         """Return a cgroup's pressure stall information by resource. On v1, only a hybrid hierarchy has it."""

@@ -43,6 +43,20 @@ class KubeletSeries(Collector):
         )
         _copy(self._phase, start, lambda labels: {} if labels["phase"] == "total" else None)
         yield start
+        worker = Metric(
+            "kubelet_pod_worker_duration_seconds", "Duration in seconds of a pod's creation by its worker.", "histogram"
+        )
+        _copy(self._phase, worker, lambda labels: {"operation_type": "create"} if labels["phase"] == "total" else None)
+        yield worker
+        mounts = Metric(
+            "storage_operation_duration_seconds", "Duration in seconds of a pod's volume setup.", "histogram"
+        )
+        _copy(
+            self._phase,
+            mounts,
+            lambda labels: {"operation_name": "volume_mount"} if labels["phase"] == "volumes" else None,
+        )
+        yield mounts
         yield from _runtime_operations()
 
     def _running(self) -> Iterator[Metric]:

@@ -59,6 +59,7 @@ class PageSources:
         configuration: the agent's settings as a KubeletConfiguration.
         identity: the machine's IDs and versions, for `cadvisor.render`.
         claims: the series of volume claims.
+        storage: the series of the disks and the trash.
         proxy: Envoy's metrics.
         volumes: the Summary API's VolumeStats for the claims of a pod ("namespace/name").
         stored: the local volumes on the node's disks, given more directories to search. It may wait for a disk.
@@ -75,6 +76,7 @@ class PageSources:
     volumes: Callable[[str], Sequence[Mapping[str, Any]]] = lambda _pod: ()
     proxy: Callable[[], Awaitable[bytes]] = _empty_page
     stored: Callable[[Sequence[str]], Sequence[Mapping[str, Any]]] = lambda _parents: ()
+    storage: Callable[[], Awaitable[bytes]] = _empty_page
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
 
@@ -93,7 +95,8 @@ class Pages:
         sources = self._sources
         match path.strip("/"):
             case "metrics":
-                return Response(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._agent_metrics))
+                body = await asyncio.to_thread(self._agent_metrics) + await sources.storage()
+                return Response(200, exposition.CONTENT_TYPE, body)
             case "metrics/probes":
                 return Response(200, exposition.CONTENT_TYPE, generate_latest(self._metrics.of_containers.registry))
             case "healthz":

@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import os
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from node.metrics.cgroups import Cgroup
-from node.metrics.host import Filesystem, Host, Interface
+from node.metrics.host import Filesystem, Host, Interface, block_device
 from node.metrics.volumes import VolumeReader, VolumeReading
 from node.runtime.interface import Container, ContainerKey, Runtime, RuntimeFailure, log_directory
 from node.runtime.oci.cgroups import container_path, pod_path
@@ -71,6 +71,7 @@ class NodeReading:
     swap: int
     cpus: int
     started_at: dt.datetime
+    disk_name: str = ""  # the block device of `disk`
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +81,7 @@ class Readings:
     at: dt.datetime
     node: NodeReading
     pods: Sequence[PodReading]
+    block_devices: Mapping[str, str] = field(default_factory=dict)  # the paths of the cgroups' disks, by number
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +157,9 @@ class Reader:
             if reading is not None:
                 pods.setdefault(container.key.pod_uid, []).append(reading)
         self._volumes.retain(set(pods))
-        return Readings(self._clock.now(), self._node(), [self._pod(uid, parts) for uid, parts in pods.items()])
+        node, pod_readings = self._node(), [self._pod(uid, parts) for uid, parts in pods.items()]
+        numbers = {number for reading in pod_readings for number in reading.cgroup.disks} | node.cgroup.disks.keys()
+        return Readings(self._clock.now(), node, pod_readings, {number: block_device(number) for number in numbers})
 
     def _container(self, container: Container) -> ContainerReading | None:
         path = container_path(self._parent, container.key.pod_uid, container.id)
@@ -190,6 +194,7 @@ class Reader:
             memory.get("SwapTotal", 0),
             self._size.cpus,
             self._started,
+            self._host.disk_name(),
         )
 
 

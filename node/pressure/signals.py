@@ -57,7 +57,6 @@ class Signals:
     ) -> None:
         self._settings = settings
         self._host = host
-        self._data_dir = data_dir
         self._root = root
         self._proc = proc
         self._warned = False
@@ -66,6 +65,8 @@ class Signals:
         if device_of(self.image_dir) is None:
             log.warning("containerd's disk is not monitored: %s does not exist. Set --containerd-root", self.image_dir)
             self.image_dir = data_dir
+        self._disk_signals = (("nodefs", data_dir), ("imagefs", self.image_dir), ("nodefs", data_dir / "volumes"))
+        self.directories = [directory for _, directory in self._disk_signals]
 
     def read(self) -> list[Reading]:
         """Read all eviction signals. A signal that cannot be measured is omitted, so that it evicts nothing."""
@@ -82,8 +83,7 @@ class Signals:
         return highest[STORAGE], highest[INODES]
 
     def _disks(self) -> list[Reading]:
-        disks = (("nodefs", self._data_dir), ("imagefs", self.image_dir), ("nodefs", self._data_dir / "volumes"))
-        return [reading for name, path in disks for reading in _disk(name, path)]
+        return [reading for name, path in self._disk_signals for reading in _disk(name, path)]
 
     def _limit_file(self, cgroup: str) -> Path:
         return memory_limit_file(cgroup, self._host.version, self._root)

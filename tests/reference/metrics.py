@@ -36,7 +36,7 @@ class Metric(NamedTuple):
 def blocks() -> Iterator[str]:
     from control.insight.state.collector import ALL_KINDS
     from net.dns import metrics as dns
-    from node.metrics import cadvisor, claims, resource
+    from node.metrics import cadvisor, claims, resource, storage
 
     state = [Metric(family.name, family.type, family.help) for kind in ALL_KINDS for family in kind.families]
     reconciliation = list(_defined_in("sdk/steersman/_reconciliation"))
@@ -46,6 +46,8 @@ def blocks() -> Iterator[str]:
             *_defined_in("node"),
             *_defined_in("net"),
             *_listed_in(claims.FAMILIES, CLAIM_LABELS),
+            *_listed_in(storage.DISK_FAMILIES, ("path",)),
+            *_listed_in(storage.TRASH_FAMILIES, (*CLAIM_LABELS, "volume")),
             Metric(dns.QUERIES, *dns.FAMILIES[dns.QUERIES], ("rcode",)),
             Metric(dns.SECONDS, *dns.FAMILIES[dns.SECONDS]),
         ],

@@ -92,6 +92,9 @@ class Members:
         names = sorted({*self._peers(), *self.announced})
         return [address for name in names if (address := self.grpc_address(name))]
 
+    def names_by_rest_address(self) -> dict[str, str]:
+        return {addresses.rest: name for name, addresses in self.announced.items()}
+
     async def probe(self, name: str) -> dict[str, bool]:
         """Connect to a member's API ports, and return whether each address accepted. Raises ApiError."""
         if (announced := self.announced.get(name)) is None:

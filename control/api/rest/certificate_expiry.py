@@ -2,6 +2,8 @@
 
     apiserver_client_certificate_expiration_seconds    requests by the remaining lifetime of their certificate
 
+Nodes are left out. Their certificates last a week and renew themselves, so they would always look about to expire.
+
 A request only increments a counter for its certificate. Certificates are parsed during a scrape, or when more than
 `MAX_UNPARSED` are waiting.
 """
@@ -13,9 +15,11 @@ from collections.abc import Iterable
 from typing import Final
 
 from cryptography import x509
+from cryptography.x509.oid import NameOID
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import HistogramMetricFamily, Metric
 
+from control.ca.identity import NODES
 from steersman.clock import Clock
 from steersman_common.histogram import cumulative
 
@@ -45,8 +49,12 @@ class CertificateExpiry:
     def _update_histogram(self) -> None:
         new_requests, self._requests = self._requests, {}
         now = self._clock.now()
-        for certificate, requests in list(new_requests.items()):
-            remaining_s = (x509.load_der_x509_certificate(certificate).not_valid_after_utc - now).total_seconds()
+        for encoded, requests in list(new_requests.items()):
+            certificate = x509.load_der_x509_certificate(encoded)
+            groups = certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
+            if any(group.value == NODES for group in groups):
+                continue
+            remaining_s = (certificate.not_valid_after_utc - now).total_seconds()
             self._counts[bisect_left(BUCKETS, remaining_s)] += requests
             self._seconds += remaining_s * requests
 
@@ -54,7 +62,7 @@ class CertificateExpiry:
         """Yield the histogram. prometheus-client may call this from any thread."""
         self._update_histogram()
         name = "apiserver_client_certificate_expiration_seconds"
-        description = "Remaining lifetime of the client certificates used in requests"
+        description = "Remaining lifetime of the client certificates used in requests, except those of nodes"
         yield HistogramMetricFamily(
             name, description, buckets=cumulative(BUCKETS, self._counts), sum_value=self._seconds
         )

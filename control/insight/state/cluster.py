@@ -20,6 +20,7 @@ from control.insight.state.families import (
     info,
     named,
     named_cluster,
+    presence,
     resources,
     state,
     time,
@@ -83,6 +84,7 @@ NAMESPACES: Final = KindFamilies(
     named_cluster("namespace"),
     (
         created("kube_namespace"),
+        presence("kube_namespace"),
         Family("kube_namespace_status_phase", "Namespace phase.", state("phase", ("Active", "Terminating"), "status", "phase")),
         Family("kube_namespace_status_condition", "Namespace conditions.", conditions()),
     ),
@@ -196,6 +198,7 @@ NETWORK_POLICIES: Final = KindFamilies(
     named("networkpolicy"),
     (
         created("kube_networkpolicy"),
+        presence("kube_networkpolicy"),
         Family("kube_networkpolicy_spec_ingress_rules", "Number of ingress rules.",
                lambda d: (({}, float(len(d["spec"].get("ingress") or ()))),)),
         Family("kube_networkpolicy_spec_egress_rules", "Number of egress rules.",
@@ -285,6 +288,29 @@ STORAGE_CLASSES: Final = KindFamilies(
             ),
         ),
         created("kube_storageclass"),
+    ),
+)
+
+
+def _trashed_labels(document: Document) -> Labels:
+    claim = at("spec", "volume", "spec", "claimRef")(document) or {}
+    return {
+        "volume": document["metadata"]["name"],
+        "node": document["spec"].get("node", ""),
+        "namespace": claim.get("namespace", ""),
+        "persistentvolumeclaim": claim.get("name", ""),
+    }
+
+
+TRASHED_VOLUMES: Final = KindFamilies(
+    "TrashedVolume",
+    _trashed_labels,
+    (
+        Family(
+            "steersman_trashed_volume_expiration_timestamp_seconds",
+            "When the trashed volume will be erased, as a Unix timestamp.",
+            time("spec", "expirationTime"),
+        ),
     ),
 )
 
@@ -379,6 +405,7 @@ ALL_KINDS: Final = (
     CLAIMS,
     VOLUMES,
     STORAGE_CLASSES,
+    TRASHED_VOLUMES,
     CONFIG_MAPS,
     SECRETS,
     ACCOUNTS,

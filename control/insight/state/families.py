@@ -216,6 +216,11 @@ def created(prefix: str) -> Family:
     return Family(f"{prefix}_created", "Creation time, as a Unix timestamp.", time("metadata", "creationTimestamp"))
 
 
+def presence(prefix: str) -> Family:
+    """Return the family by which dashboards count objects. As in kube-state-metrics, it has none of the object's labels."""
+    return Family(f"{prefix}_labels", "Constant 1 for each object. The object's labels are not exported.", info())
+
+
 def generation(prefix: str) -> tuple[Family, Family]:
     """The generation of the spec, and the one that its controller has observed."""
     return (

@@ -148,6 +148,11 @@ def _exit_code(status: Document) -> int | None:
     return exit_code
 
 
+def _last_end(status: Document) -> float | None:
+    finished_at = (status.get("lastState", {}).get("terminated") or {}).get("finishedAt")
+    return seconds(finished_at) if finished_at else None
+
+
 def _containers(prefix: str, statuses_field: str, spec_field: str) -> tuple[Family, ...]:
     subject = "the init container" if "init" in prefix else "the container"
     return (
@@ -186,6 +191,11 @@ def _containers(prefix: str, statuses_field: str, spec_field: str) -> tuple[Fami
             f"{prefix}_status_last_terminated_exitcode",
             "Exit code of the previous termination.",
             _per_container(statuses_field, _exit_code),
+        ),
+        Family(
+            f"{prefix}_status_last_terminated_timestamp",
+            "Time of the previous termination, as a Unix timestamp.",
+            _per_container(statuses_field, _last_end),
         ),
         Family(
             f"{prefix}_status_ready",

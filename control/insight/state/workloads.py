@@ -21,6 +21,7 @@ from control.insight.state.families import (
     info,
     named,
     owners,
+    presence,
     time,
     value,
 )
@@ -53,6 +54,7 @@ DEPLOYMENTS: Final = KindFamilies(
     named("deployment"),
     (
         created("kube_deployment"),
+        presence("kube_deployment"),
         *generation("kube_deployment"),
         *_counts(
             "kube_deployment_status",
@@ -112,6 +114,7 @@ STATEFUL_SETS: Final = KindFamilies(
     named("statefulset"),
     (
         created("kube_statefulset"),
+        presence("kube_statefulset"),
         *generation("kube_statefulset"),
         Family("kube_statefulset_replicas", "Desired number of replicas.", value("spec", "replicas")),
         *_counts(
@@ -140,6 +143,7 @@ DAEMON_SETS: Final = KindFamilies(
     named("daemonset"),
     (
         created("kube_daemonset"),
+        presence("kube_daemonset"),
         Family("kube_daemonset_metadata_generation", "Generation of the object.", value("metadata", "generation")),
         *_counts(
             "kube_daemonset_status",
@@ -256,6 +260,7 @@ AUTOSCALERS: Final = KindFamilies(
     (
         Family("kube_horizontalpodautoscaler_info", "Scale target of the autoscaler.", info(_target)),
         created("kube_horizontalpodautoscaler"),
+        presence("kube_horizontalpodautoscaler"),
         Family("kube_horizontalpodautoscaler_metadata_generation", "Generation of the object.",
                value("metadata", "generation")),
         Family("kube_horizontalpodautoscaler_spec_max_replicas", "Maximum replicas.", value("spec", "maxReplicas")),

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import heapq
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
 from steersman.clock import Clock
@@ -21,10 +21,21 @@ BACKOFF_MAX_S = 60.0  # a refused object is retried about once a minute: quota m
 
 
 class WorkQueue(Generic[Key]):
-    """Keys to reconcile. Each has a cause, which is the revision of the latest change that enqueued it."""
+    """Keys to reconcile. Each has a cause, which is the revision of the latest change that enqueued it.
 
-    def __init__(self, clock: Clock) -> None:
+    `on_add` is called when a key becomes ready, and `on_take` gets the seconds for which a key was ready.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        on_add: Callable[[], None] = lambda: None,
+        on_take: Callable[[float], None] = lambda _seconds: None,
+    ) -> None:
         self._clock = clock
+        self._on_add = on_add
+        self._on_take = on_take
+        self._ready_since: dict[Key, float] = {}
         self._ready = OrderedDict[Key, int]()
         self._later: dict[Key, float] = {}
         self._heap: list[tuple[float, int, Key]] = []
@@ -38,6 +49,9 @@ class WorkQueue(Generic[Key]):
 
     def add(self, key: Key, cause: int = 0) -> None:
         """Enqueue `key` because of the change at revision `cause`."""
+        if key not in self._ready:
+            self._ready_since[key] = self._clock.monotonic()
+            self._on_add()
         self._ready[key] = max(self._ready.get(key, 0), cause)
 
     def add_after(self, key: Key, seconds: float, cause: int = 0) -> None:
@@ -78,7 +92,10 @@ class WorkQueue(Generic[Key]):
             if self._later.get(key) == due:
                 del self._later[key]
                 self.add(key, self._causes.pop(key, 0))
-        return [self._ready.popitem(last=False) for _ in range(min(limit, len(self._ready)))]
+        taken = [self._ready.popitem(last=False) for _ in range(min(limit, len(self._ready)))]
+        for key, _ in taken:
+            self._on_take(max(0.0, now - self._ready_since.pop(key)))
+        return taken
 
     def next_delay(self) -> float | None:
         """Return the seconds until the next key is due, or None if the queue is empty."""

@@ -58,8 +58,15 @@ ROUND = Histogram(
     ["controller"],
     buckets=(0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0),
 )
-# These two metrics have Kubernetes' names, for its dashboards and alerts. A queue is named after its controller.
+# These four metrics have Kubernetes' names, for its dashboards and alerts. A queue is named after its controller.
 DEPTH = Gauge("workqueue_depth", "Number of keys waiting to be reconciled", ["name"])
+ADDS = Counter("workqueue_adds_total", "Number of keys added to the queue", ["name"])
+WAITED = Histogram(
+    "workqueue_queue_duration_seconds",
+    "Time that a key waits in the queue before it is reconciled",
+    ["name"],
+    buckets=(0.001, 0.01, 0.1, 1.0, 10.0, 100.0),
+)
 RETRIES = Counter("workqueue_retries_total", "Number of keys requeued after a failure", ["name"])
 WRITES = Counter("steersman_controller_writes_total", "Controller writes by result", ["controller", "verb", "result"])
 
@@ -80,7 +87,7 @@ class Runtime(ABC, Generic[Key]):
         self, name: str, client: AsyncClient, caches: Mapping[str, Cache[Any]], recorder: Recorder, clock: Clock
     ) -> None:
         self.name = name
-        self.queue: WorkQueue[Key] = WorkQueue(clock)
+        self.queue: WorkQueue[Key] = WorkQueue(clock, ADDS.labels(name).inc, WAITED.labels(name).observe)
         self._client = client.acting_as(name)
         self._caches = caches
         self._recorder = recorder

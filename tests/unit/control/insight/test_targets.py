@@ -233,6 +233,15 @@ async def test_a_page_is_rebuilt_only_when_its_objects_changed() -> None:
     assert await targets.page("pod") == b"[]"
 
 
+async def test_a_members_target_has_its_name() -> None:
+    subset = {"addresses": [{"ip": "10.0.0.1"}, {"ip": "10.0.0.2"}], "ports": [{"name": "https", "port": 6443}]}
+    endpoints = {"metadata": {"name": "kubernetes", "namespace": "default"}, "subsets": [subset]}
+    stored = {"Endpoints": [Stored("a", msgspec.json.encode(endpoints))]}
+    targets = Targets(lambda kind: stored.get(kind, []), lambda: {"10.0.0.2:6443": "control-2"})
+    page = msgspec.json.decode(await targets.page("endpoints"))
+    assert [group["labels"].get("__meta_steersman_member_name") for group in page] == [None, "control-2"]
+
+
 @pytest.mark.parametrize("role", ROLES)
 def test_a_role_without_objects_has_no_targets(role: str) -> None:
     assert groups(role, Objects({})) == []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from node.metrics.cgroups import Cgroup, number, parse_1, parse_2
+from node.metrics.cgroups import Cgroup, DiskIo, number, parse_1, parse_2
 
 VERSION_1 = {
     "cpuacct.usage": "1619762852\n",
@@ -78,10 +78,7 @@ EITHER = {
     "processes": 2,
     "threads": 7,
     "threads_max": 0,
-    "read_bytes": 8192,
-    "written_bytes": 8192,
-    "reads": 1,
-    "writes": 2,
+    "disks": {"8:0": DiskIo(4096, 8192, 1, 2), "253:0": DiskIo(4096, 0, 0, 0)},
 }
 
 

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import datetime as dt
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
 from node.metrics import NodeMetrics, cadvisor, resource, summary
-from node.metrics.cgroups import Cgroup
-from node.metrics.host import Filesystem, Interface, machine, parse_net_dev
+from node.metrics.cgroups import Cgroup, DiskIo
+from node.metrics.host import Filesystem, Interface, block_device, machine, parse_net_dev
 from node.metrics.kubelet import KubeletSeries
 from node.metrics.probes import ProbeMetrics
 from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
@@ -80,6 +82,34 @@ def test_cadvisors_series_have_its_labels() -> None:
     assert not any(name.startswith("container_network") and ("container", "main") in labels for name, labels in found)
 
 
+def written_bytes(of: Readings) -> dict[str, float]:
+    """The node's written bytes by device."""
+    return {
+        dict(labels)["device"]: value
+        for (name, labels), value in samples(cadvisor.render(of, {})).items()
+        if name == "container_fs_writes_bytes_total" and ("id", "/") in labels
+    }
+
+
+def test_disk_transfers_are_exported_by_device() -> None:
+    node = replace(readings().node, cgroup=Cgroup(disks={"8:0": DiskIo(1, 2, 3, 4), "8:16": DiskIo(5, 6, 7, 8)}))
+    two_disks = Readings(AT, node, (), {"8:0": "/dev/sda", "8:16": "/dev/sdb"})
+    assert written_bytes(two_disks) == {"/dev/sda": 2, "/dev/sdb": 6}
+
+
+def test_a_cgroup_without_transfers_has_zero_for_the_nodes_disk() -> None:
+    assert written_bytes(Readings(AT, replace(readings().node, disk_name="/dev/vda"), ())) == {"/dev/vda": 0}
+
+
+@pytest.mark.parametrize(("number", "path"), [("8:0", "/dev/sda"), ("8:1", "/dev/sda"), ("0:42", "")])
+def test_a_device_number_gives_its_whole_disk(tmp_path: Path, number: str, path: str) -> None:
+    (tmp_path / "sda" / "sda1").mkdir(parents=True)
+    (tmp_path / "sda" / "sda1" / "partition").touch()
+    (tmp_path / "8:0").symlink_to("sda")
+    (tmp_path / "8:1").symlink_to("sda/sda1")
+    assert block_device(number, tmp_path) == path
+
+
 def test_the_resource_page_shows_nodes_pods_and_containers() -> None:
     found = samples(resource.render(readings()))
     where = {("namespace", "shop"), ("pod", "web")}
@@ -141,6 +171,8 @@ def test_a_kubelets_dashboards_find_their_series() -> None:
     assert found["kubelet_running_containers", frozenset({("container_state", "exited")})] == 1
     assert found["kubelet_pod_start_duration_seconds_bucket", frozenset({("le", "0.5")})] == 1
     assert found["kubelet_pod_start_duration_seconds_sum", frozenset()] == 0.4
+    assert found["kubelet_pod_worker_duration_seconds_sum", frozenset({("operation_type", "create")})] == 0.4
+    assert found["storage_operation_duration_seconds_sum", frozenset({("operation_name", "volume_mount")})] == 9
     sandboxes = frozenset({("operation_type", "run_podsandbox")})
     assert (
         found["kubelet_runtime_operations_total", sandboxes]

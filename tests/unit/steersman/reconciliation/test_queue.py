@@ -46,3 +46,13 @@ def test_take_leaves_the_rest_for_later() -> None:
         queue.add(key)
     assert [key for key, _ in queue.take(2)] == [0, 1]
     assert (len(queue), queue.next_delay()) == (3, 0.0)
+
+
+def test_a_key_that_is_added_twice_counts_once_and_waits_from_the_first_time() -> None:
+    clock, adds, waits = ManualClock(), [], []
+    queue: WorkQueue[str] = WorkQueue(clock, lambda: adds.append(1), waits.append)
+    for _ in range(2):
+        queue.add("a")
+        clock.advance(2)
+    queue.take(10)
+    assert (adds, waits) == ([1], [4])

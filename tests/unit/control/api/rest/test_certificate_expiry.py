@@ -6,6 +6,10 @@ import datetime as dt
 import ssl
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import Encoding
 from prometheus_client import CollectorRegistry
 
 from control.api.rest.certificate_expiry import CertificateExpiry
@@ -41,6 +45,17 @@ def test_each_request_counts_by_the_life_that_its_certificate_has_left() -> None
     assert within(7) == 0
     lives.observe(certificate)
     assert (within(4), within(7), registry.get_sample_value(f"{NAME}_count")) == (0, 1, 3)
+
+
+def test_a_nodes_certificate_is_not_counted() -> None:
+    clock, registry = SystemClock(), CollectorRegistry()
+    authority, _ = CertificateAuthority.create(clock)
+    request = x509.CertificateSigningRequestBuilder(x509.Name([])).sign(
+        ec.generate_private_key(ec.SECP256R1()), SHA256()
+    )
+    certificate = authority.sign_node(request.public_bytes(Encoding.PEM), "node-1")
+    CertificateExpiry(registry, clock).observe(ssl.PEM_cert_to_DER_cert(certificate.decode()))
+    assert registry.get_sample_value(f"{NAME}_count") == 0
 
 
 def test_certificates_do_not_accumulate_without_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:
