@@ -178,7 +178,7 @@ def _json(document: object) -> bytes:
     return json.dumps(document, sort_keys=True, separators=(",", ":")).encode()
 
 
-def _shared_libraries(program: Path) -> list[File]:
+def shared_libraries(program: Path) -> list[File]:
     """The libraries and the loader that a program needs, at their paths on this machine; none if it is static."""
     listed = subprocess.run(
         ["ldd", program], env={"PATH": "/usr/bin:/bin"}, check=False, capture_output=True, text=True
@@ -201,7 +201,7 @@ def busybox_files() -> list[File]:
     applets = sorted(set(listed.stdout.split()) - {"busybox"})
     return [
         File("/bin/busybox", busybox.read_bytes(), 0o755),
-        *_shared_libraries(busybox),
+        *shared_libraries(busybox),
         *(File(f"/bin/{applet}", link="busybox") for applet in applets),
         File(
             "/etc/passwd",

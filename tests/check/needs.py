@@ -36,6 +36,14 @@ NEEDS = {
         'test -d "$STEERSMAN_CEL_CASES/cel-spec"',
         "set STEERSMAN_CEL_CASES, as tests/integration/cel/test_published_cases.py describes",
     ),
+    "prometheus3": Need(
+        ".tools/prometheus/usr/bin/prometheus --version",
+        "run scripts/setup --dev on Debian, or copy a Prometheus 3 to .tools/prometheus/usr/bin",
+    ),
+    "public-dashboards": Need(
+        'test -d "$STEERSMAN_PUBLIC_DASHBOARDS"',
+        "set STEERSMAN_PUBLIC_DASHBOARDS, as tests/e2e/test_public_dashboards.py describes",
+    ),
     "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
     "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
     "kube-apiserver": Need("type kube-apiserver", "put conda-forge's kubernetes-server on the PATH"),

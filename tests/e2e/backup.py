@@ -50,7 +50,7 @@ def postgres_image() -> images.BuiltImage:
         if path.is_file() and "man" not in path.parts
     ]
     files = {str(path): images.File(str(path), path.read_bytes(), 0o755) for path in (*programs, *modules, *data)}
-    files |= {file.path: file for program in programs for file in images._shared_libraries(program)}
+    files |= {file.path: file for program in programs for file in images.shared_libraries(program)}
     accounts = images.File("/etc/passwd", b"root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n")
     layers = [images.busybox_files(), [*files.values(), accounts, images.File("/usr/share/zoneinfo", directory=True)]]
     return images.build(layers, env=[f"PATH={home}/bin:/bin:/usr/bin", "PGDATA=/data/db"], user="999:999")

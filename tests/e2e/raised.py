@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 from lab import cgroups, faults, hosts
 from lab.drill.applications import BUSYBOX, FRONTEND, deployment, pod, service
@@ -240,12 +240,14 @@ class Lab:
         """The last one: what was written raises it."""
         return self.client.cluster_status().revision
 
-    def page(self, path: str) -> str:
-        """What `kubectl get --raw PATH` prints. Raises OSError."""
+    def page(self, path: str, posted: Document | None = None) -> str:
+        """What `kubectl get --raw PATH` prints, or `kubectl create --raw PATH` for a document. Raises OSError."""
         pki = self.topology.directory / "pki"
         tls = ssl.create_default_context(cafile=str(pki / "ca.crt"))
         tls.load_cert_chain(pki / "admin.crt", pki / "admin.key")
-        with urlopen(f"https://127.0.0.1:{self.topology.rest_port}{path}", timeout=30, context=tls) as answer:
+        body = json.dumps(posted).encode() if posted else None
+        url = f"https://127.0.0.1:{self.topology.rest_port}{path}"
+        with urlopen(Request(url, body, {"Content-Type": "application/json"}), timeout=30, context=tls) as answer:
             return str(answer.read().decode())
 
     def healthy(self) -> bool:

@@ -54,7 +54,7 @@ def write_images(path: Path) -> None:
     for name in ("bash", "tar", "find", "du", "sort", "tee", "wc", "sha256sum", "getfattr", "setfattr"):
         program = Path(shutil.which(name) or name)
         own = images.File(f"/gnu/{name}", program.read_bytes(), 0o755)
-        files |= {file.path: file for file in (own, *images._shared_libraries(program))}
+        files |= {file.path: file for file in (own, *images.shared_libraries(program))}
     tools = images.build(
         [images.busybox_files(), list(files.values())], env=["PATH=/gnu:/bin:/usr/bin"], command=["sleep", "1000000"]
     )

@@ -48,7 +48,7 @@ def _image() -> images.BuiltImage:
     programs = [
         images.File(f"/usr/bin/{file.name}", file.read_bytes(), 0o755) for file in (curl, *HERE.glob("programs/*"))
     ]
-    layer = [*programs, *images._shared_libraries(curl), images.File("/srv", directory=True, mode=0o755)]
+    layer = [*programs, *images.shared_libraries(curl), images.File("/srv", directory=True, mode=0o755)]
     return images.build([images.busybox_files(), layer], command=("sh",), env=(registry_images.PATH,))
 
 

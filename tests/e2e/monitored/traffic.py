@@ -1,0 +1,66 @@
+"""A client outside the cluster, which knows what became of each of its requests."""
+
+from __future__ import annotations
+
+import http.client
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from typing import NamedTuple
+
+PAUSE_S = 0.5  # between the requests to one host
+TIMEOUT_S = 3.0  # shorter than the proxy waits for a connection, so the proxy never answers for a dead pod
+
+
+class Request(NamedTuple):
+    sent: float
+    host: str
+    succeeded: bool
+
+
+class Traffic:
+    """Sends requests at a fixed rate, however long their answers take."""
+
+    def __init__(self, address: str, hosts: Sequence[str]) -> None:
+        self._address = address
+        self._hosts = hosts
+        self._requests: list[Request] = []
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        stop = threading.Event()
+        with ThreadPoolExecutor(32) as pool:
+            pool.submit(self._send_until, stop, pool)
+            try:
+                yield
+            finally:
+                stop.set()
+
+    def recent(self, seconds: float) -> list[Request]:
+        """The requests of the latest period whose requests have all ended."""
+        end = time.time() - TIMEOUT_S
+        return [request for request in self._requests if end - seconds <= request.sent < end]
+
+    def failed_share(self, seconds: float) -> float:
+        requests = self.recent(seconds)
+        return sum(not request.succeeded for request in requests) / len(requests)
+
+    def succeeds(self, host: str) -> bool:
+        try:
+            with closing(http.client.HTTPConnection(self._address, timeout=TIMEOUT_S)) as connection:
+                connection.request("GET", "/cgi-bin/page", headers={"Host": host})
+                response = connection.getresponse()
+                response.read()
+        except (OSError, http.client.HTTPException):
+            return False
+        return response.status == 200
+
+    def _send_until(self, stop: threading.Event, pool: ThreadPoolExecutor) -> None:
+        while not stop.wait(PAUSE_S):
+            for host in self._hosts:
+                pool.submit(self._record, host)
+
+    def _record(self, host: str) -> None:
+        self._requests.append(Request(time.time(), host, self.succeeds(host)))
