@@ -163,8 +163,7 @@ def test_a_fault_is_reported_with_its_cause_first_until_it_is_repaired(
                 assert_the_home_dashboard_is_true(cluster)
                 assert_the_command_works(cluster, fault)
             else:
-                assert "Leaders" in cluster.dashboards.alarms("control-plane")
-                assert cluster.dashboards.alarms().keys() >= {"Members reachable", "Members down"}
+                assert_the_dashboards_show_lost_quorum(cluster)
         cluster.wait_until_quiet()
 
 
@@ -191,6 +190,12 @@ def assert_the_home_dashboard_is_true(cluster: Monitored) -> None:
     ignored = "Containers restarted"  # the API does not say how many restarts were in the last ten minutes
     soon(lambda: assert_true_numbers(cluster, HOME, Facts(cluster), ignored), "the numbers are true")
     soon(lambda: assert_true_reservations(cluster), "the reservations are true")
+
+
+def assert_the_dashboards_show_lost_quorum(cluster: Monitored) -> None:
+    numbers = cluster.dashboards.numbers("control-plane")
+    assert [numbers[title].value for title in ("Leaders", "Members reachable", "Members down")] == [0, 1, 2]
+    assert numbers["Leaders"].color == numbers["Members down"].color == "red"
 
 
 def assert_the_command_works(cluster: Monitored, fault: Fault) -> None:
