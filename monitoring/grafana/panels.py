@@ -31,6 +31,7 @@ PACKETS_PER_SECOND: Final = "pps"
 RATIO: Final = "percentunit"
 REQUESTS_PER_SECOND: Final = "reqps"
 SECONDS: Final = "s"
+DECIMALS: Final = {COUNT: 0, RATIO: 1, CORES: 3}  # in numbers and tables
 
 GOOD: Final = "green"
 WARNING: Final = "orange"
@@ -142,10 +143,10 @@ def number(
         .thresholds(colors.thresholds())
         .graph_mode(common.BigValueGraphMode.NONE)
         .reduce_options(options.ReduceDataOptions().calcs(["last"]))
-        .with_target(_query(query, "A").legend_format("").instant())
+        .with_target(_instant_query(query, "A"))
     )
-    if unit == COUNT:
-        panel.decimals(0)
+    if unit in DECIMALS:
+        panel.decimals(DECIMALS[unit])
     if description:
         panel.description(description)
     if details:
@@ -168,7 +169,9 @@ def graph(
         .show_legend(True)
         .display_mode(common.LegendDisplayMode.TABLE)
         .placement(common.LegendPlacement.RIGHT)
-        .calcs(["mean", "max"])
+        .calcs(["max"])
+        .sort_by("Max")
+        .sort_desc(True)
     )
     panel = (
         timeseries.Panel()
@@ -178,7 +181,8 @@ def graph(
         .unit(unit)
         .min(0)
         .draw_style(common.GraphDrawStyle.LINE)
-        .show_points(common.VisibilityMode.NEVER)
+        .show_points(common.VisibilityMode.AUTO)
+        .point_size(3)
         .fill_opacity(40 if stacked else 5)
         .legend(legend)
         .tooltip(options.VizTooltipOptions().mode(common.TooltipDisplayMode.MULTI).sort(common.SortOrder.DESCENDING))
@@ -189,8 +193,10 @@ def graph(
         panel.no_value(empty)
     if stacked:
         panel.stacking(options.StackingConfig().mode(common.StackingMode.NORMAL))
-    if unit == RATIO:
-        panel.axis_soft_max(1)
+    if unit not in (BYTES, CORES, SECONDS):
+        panel.axis_soft_max(1)  # the axis of a line at zero would go up to 100
+    if unit.startswith("suffix:") and unit != CORES and not unit.endswith("/s"):
+        panel.decimals(0)
     for ending, color in REFERENCE_LINES.items():
         if any(name.endswith(tuple(ending.split("|"))) for name in lines):
             style = {
@@ -215,7 +221,7 @@ def table(
     sort: str = "",
     height: int = 7,
 ) -> Panel:
-    """Build a table with a row for each series of `rows`, sorted by the label `sort` or by the first column.
+    """Build a table with a row for each series of `rows`, sorted by the label `sort` and the first two columns.
 
     Without rows, it shows the text `empty` if the query `source` has a result, and otherwise "Unknown".
     """
@@ -246,15 +252,16 @@ def table(
         .no_value(UNKNOWN)
         .min_width(90)
         .with_transformation(model.DataTransformerConfig("merge", options={}))
-        .with_transformation(model.DataTransformerConfig("sortBy", options={"sort": [{"field": sort}]}))
-        .with_transformation(model.DataTransformerConfig("organize", options=organize))
     )
+    for label in dict.fromkeys((*reversed(labels[:2]), sort)):  # a transformation sorts by one field, and is stable
+        panel.with_transformation(model.DataTransformerConfig("sortBy", options={"sort": [{"field": label}]}))
+    panel.with_transformation(model.DataTransformerConfig("organize", options=organize))
     if description:
         panel.description(description)
     for column in columns:
         panel.override_by_name(column.title, _properties(_column_style(column)))
     for letter, query in zip(ascii_uppercase, targets, strict=False):
-        panel.with_target(_query(query, letter).legend_format("").format(PromQueryFormat.TABLE).instant())
+        panel.with_target(_instant_query(query, letter).format(PromQueryFormat.TABLE))
     return panel
 
 
@@ -267,8 +274,8 @@ def _column_style(column: Label | Value) -> dict[str, object]:
         style["custom.cellOptions"] = {"type": "color-text"}
     if isinstance(column, Value):
         style["unit"] = column.unit
-        if column.unit == CORES:
-            style["decimals"] = 3
+        if column.unit in DECIMALS:
+            style["decimals"] = DECIMALS[column.unit]
         return style
     if column.link:
         style["links"] = [{"title": "Show details", "url": column.link}]
@@ -288,6 +295,10 @@ def _mappings(words: Words | None) -> list[model.ValueMapping]:
     if not words:
         return []
     return [model.ValueMap({str(value): model.ValueMappingResult(*shown) for value, shown in words.items()})]
+
+
+def _instant_query(query: str, letter: str) -> prometheus.Dataquery:
+    return _query(queries.unless_outdated(query), letter).legend_format("").instant()
 
 
 def _query(query: str, letter: str) -> prometheus.Dataquery:

@@ -15,9 +15,11 @@ STATE: Final = "kube-state-metrics"
 AGENTS: Final = "kubelet"
 PROXIES: Final = "envoy"
 
+STATE_PREFIX: Final = "kube_"
+
 # Applications export these names too, such as a second kube-state-metrics or an operator with work queues.
 SOURCES: Final = {
-    "kube_": f'job="{STATE}"',
+    STATE_PREFIX: f'job="{STATE}"',
     "kubelet_": f'job="{AGENTS}"',
     "container_": f'job="{AGENTS}", metrics_path="/metrics/cadvisor"',
     "apiserver_": f'job="{MEMBERS}"',
@@ -42,6 +44,13 @@ def from_own_jobs(query: str) -> str:
         return f"{metric['name']}{{{both(SOURCES[metric['prefix']], metric['matchers'])}}}"
 
     return METRIC.sub(restrict, query)
+
+
+def unless_outdated(query: str) -> str:
+    """Drop a result that reads objects' state while there is no leader. Members then serve the last state they knew."""
+    if STATE_PREFIX not in query:
+        return query
+    return f"({query}) unless on () max(steersman_raft_is_leader) == 0"
 
 
 def both(*matchers: str | None) -> str:

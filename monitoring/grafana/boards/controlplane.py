@@ -26,7 +26,13 @@ NO_SCHEDULING: Final = "No pod was scheduled in this time range"
 def member_numbers(details: str = "") -> tuple[Panel, ...]:
     """Count the members that are reachable, and those that are not."""
     return (
-        number("Members reachable", REACHABLE, panels.NEEDS_ONE, details=details),
+        number(
+            "Members reachable",
+            f"{queries.NO_VALUE} * count(({REACHABLE} > 0) <= {CONFIGURED} / 2) or {REACHABLE}",
+            panels.NEEDS_ONE,
+            words={queries.NO_VALUE: ("No quorum", panels.BAD)},
+            details=details,
+        ),
         number("Members down", f"clamp_min({CONFIGURED} - {REACHABLE}, 0)", panels.ANY_IS_BAD, details=details),
     )
 

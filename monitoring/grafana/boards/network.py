@@ -101,7 +101,7 @@ NETWORK: Final = Board(
 )
 
 OF_ROUTE: Final = 'envoy_route=~"$route"'
-BACKENDS: Final = 'envoy_cluster_name=~".+/.+"'  # NAMESPACE/SERVICE:PORT, which leaves out the proxy's own clusters
+BACKENDS: Final = 'envoy_cluster_name=~".+/.+"'  # NAMESPACE/SERVICE_PORT, which leaves out the proxy's own clusters
 ANSWERS: Final = "envoy_vhost_route_upstream_rq"
 FAILED_SHARE: Final = "(max(cluster:failed_requests:ratio_rate1m) >= 0)"
 NO_REQUESTS: Final = "No route received requests in this time range"

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from monitoring.grafana import dashboards
+from monitoring.grafana.queries import NO_VALUE
 from monitoring.prometheus import configuration
 
 STATE = 'job="kube-state-metrics"'
@@ -77,7 +78,14 @@ OLD_AND_NEW_LABELS = {
     'steersman_raft_is_leader{instance="a"}': "1x15",
     'steersman_raft_is_leader{instance="a",member_name="control-1"}': "_x16 1x4",
 }
+ONE_OF_THREE = {
+    'up{job="apiserver",instance="a"}': "1x20",
+    'steersman_raft_is_leader{instance="a"}': "0x20",
+    **{f'steersman_raft_member_reachable{{instance="a",member="{name}"}}': f"{int(name == 'a')}x20" for name in "abc"},
+}
 CASES = {
+    "a_minority_of_members_is_no_quorum": (ONE_OF_THREE, ("cluster", "Members reachable"), NO_VALUE),
+    "the_state_that_a_minority_serves_is_unknown": (MIXED | ONE_OF_THREE, ("cluster", "Nodes ready"), None),
     "pods_of_a_dead_node_are_not_ready": (MIXED, ("cluster", "Pods ready"), 1),
     "finished_pods_are_not_a_problem": (MIXED, ("cluster", "Pods not ready"), 2),
     "only_pods_on_ready_nodes_request_capacity": (MIXED, ("cluster", "CPU", "requested"), 1),
