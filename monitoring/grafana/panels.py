@@ -193,10 +193,10 @@ def graph(
         panel.no_value(empty)
     if stacked:
         panel.stacking(options.StackingConfig().mode(common.StackingMode.NORMAL))
-    if unit not in (BYTES, CORES, SECONDS):
-        panel.axis_soft_max(1)  # the axis of a line at zero would go up to 100
     if unit.startswith("suffix:") and unit != CORES and not unit.endswith("/s"):
-        panel.decimals(0)
+        panel.decimals(0).axis_soft_max(5)  # whole things, on an axis without fractions
+    elif unit not in (BYTES, CORES, SECONDS):
+        panel.axis_soft_max(1)  # the axis of a line at zero would go up to 100
     for ending, color in REFERENCE_LINES.items():
         if any(name.endswith(tuple(ending.split("|"))) for name in lines):
             style = {
@@ -298,8 +298,9 @@ def _mappings(words: Words | None) -> list[model.ValueMapping]:
 
 
 def _instant_query(query: str, letter: str) -> prometheus.Dataquery:
-    return _query(queries.unless_outdated(query), letter).legend_format("").instant()
+    return _query(query, letter).legend_format("").instant()
 
 
 def _query(query: str, letter: str) -> prometheus.Dataquery:
-    return prometheus.Dataquery().datasource(SOURCE).expr(queries.from_own_jobs(query)).ref_id(letter)
+    expression = queries.from_own_jobs(queries.unless_outdated(query))
+    return prometheus.Dataquery().datasource(SOURCE).expr(expression).ref_id(letter)

@@ -33,9 +33,8 @@ def _alert_table() -> Panel:
         alerts = f'label_replace({alerts}, "board", "routes", "{label}", ".+")'
     alerts = f'label_replace({alerts}, "type", "$1", "object", "(.*?)/.*")'
     alerts = f'label_replace({alerts}, "name", "$1", "object", ".*/(.*)")'
-    details = link(
-        "${__data.fields.Board}", namespace="Namespace", type="Type", node="Name", workload="Name", pod="Name"
-    )
+    alerts = f'label_replace({queries.labelled(alerts, "scope", "All")}, "scope", "$1", "namespace", "(.+)")'
+    details = link("${__data.fields.Board}", namespace="Scope", type="Type", node="Name", workload="Name", pod="Name")
     severities: panels.Words = {
         "critical": ("critical", panels.BAD),
         "warning": ("warning", panels.WARNING),
@@ -48,6 +47,7 @@ def _alert_table() -> Panel:
         Label("Object", "object", details, width=300),
         Label("Command", "command"),
         Label("Board", "board", hidden=True),
+        Label("Scope", "scope", hidden=True),
         Label("Type", "type", hidden=True),
         Label("Name", "name", hidden=True),
     )

@@ -18,6 +18,9 @@ REACHABLE: Final = f"(sum({SEEN_BY_LEADER}) or sum(max by (instance) ({SCRAPED})
 CONFIGURED: Final = (
     f"(count(group by (member) (steersman_raft_member_reachable)) or count(group by (instance) ({SCRAPED})))"
 )
+# A reason's series starts with its first refusal, which `increase` would miss. A restarted member counts from zero.
+REFUSALS: Final = "steersman_scheduler_refusals_total"
+RECENT_REFUSALS: Final = f"{REFUSALS} - {REFUSALS} offset 10m >= 0 or {REFUSALS}"
 DAY_S: Final = 86400
 NO_WRITES: Final = "No writes in this time range"
 NO_SCHEDULING: Final = "No pod was scheduled in this time range"
@@ -184,6 +187,8 @@ CONTROL_PLANE: Final = Board(
                 panels.SECONDS,
                 empty="No controller worked in this time range",
             ),
+        ),
+        (
             graph(
                 "Controllers: writes",
                 {
@@ -232,13 +237,9 @@ SCHEDULING: Final = Board(
         (
             graph(
                 "Unschedulable reasons",
-                {
-                    "{{reason}}": or_zero_line(
-                        f"{rate('steersman_scheduler_refusals_total', 'reason')} > 0", "reason", MEMBERS
-                    )
-                },
-                counted("attempts/s"),
-                "Failed scheduling attempts. `steer why` gives the reason for one pod.",
+                {"{{reason}}": or_zero_line(f"sum by (reason) ({RECENT_REFUSALS}) > 0", "reason", MEMBERS)},
+                counted("attempts"),
+                "Failed scheduling attempts in the 10 minutes before each point. `steer why` explains one pod.",
             ),
             graph(
                 "Pending pods by queue",

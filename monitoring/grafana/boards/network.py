@@ -130,6 +130,7 @@ def failed_requests(details: str = "") -> Panel:
 ROUTE_REQUESTS: Final = f"sum by (envoy_route) (envoy_route:requests:rate1m{{{OF_ROUTE}}})"
 ROUTE_ERRORS: Final = f"sum by (envoy_route) (envoy_route:failed_requests:rate1m) / ({ROUTE_REQUESTS} > 0)"
 ROUTE_LATENCY: Final = f"({p99('envoy_vhost_route_upstream_rq_time', 'envoy_route', OF_ROUTE)}) / 1000"
+ANY_RATE: Final = panels.Colors(panels.GOOD, {0.001: panels.BAD})
 BACKEND: Final = "{{envoy_cluster_name}}"
 
 ROUTES: Final = Board(
@@ -152,6 +153,22 @@ ROUTES: Final = Board(
                 empty="No route has received a request.",
                 source=queries.scraped(PROXIES),
             ),
+            table(
+                "Backends",
+                _of_backends("cx_total"),
+                (
+                    Label("Backend", "envoy_cluster_name", width=300),
+                    Value("Not reached", _of_backends("rq_cancelled"), panels.REQUESTS_PER_SECOND, colors=ANY_RATE),
+                    Value(
+                        "Failed connections", _of_backends("cx_connect_fail"), counted("failures/s"), colors=ANY_RATE
+                    ),
+                ),
+                "Not reached: the client gave up while the proxy was connecting to a pod.",
+                empty="No backend has received a request.",
+                source=queries.scraped(PROXIES),
+            ),
+        ),
+        (
             graph(
                 "Failed requests over time",
                 {"all routes": FAILED_SHARE, "{{envoy_route}}": ROUTE_ERRORS},

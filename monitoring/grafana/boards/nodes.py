@@ -9,7 +9,7 @@ from monitoring.grafana.boards import pods
 from monitoring.grafana.panels import Board, Panel, Value, counted, graph, table
 from monitoring.grafana.queries import active_pods, among, p99, rate
 
-ON_NODE: Final = 'node=~"$node"'
+ON_NODE: Final = 'node=~"$node", node!=""'  # "All" would also match the pods without a node
 NO_STARTS: Final = "No pod started in this time range"
 PRESSURE: Final = 'condition=~"(Memory|Disk|PID)Pressure", status="true"'
 

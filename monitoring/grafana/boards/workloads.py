@@ -6,7 +6,7 @@ from typing import Final
 
 from monitoring.grafana import panels, queries
 from monitoring.grafana.boards import pods
-from monitoring.grafana.panels import Board, Label, Panel, Value, counted, graph, link, table
+from monitoring.grafana.panels import Board, Label, Panel, Value, counted, graph, link, number, table
 from monitoring.grafana.queries import IN_NAMESPACE, STATE, active_pods, among, labelled, or_zero_line, rate
 
 OWNERS: Final = "namespace_workload_pod:kube_pod_owner:relabel"
@@ -159,6 +159,7 @@ WORKLOADS: Final = Board(
 )
 
 OWNED: Final = _owned_pods(OF_WORKLOAD)
+DESIRED_PODS: Final = f"sum({_per_workload(DESIRED, '$workload', '$type')})"
 WORKLOAD: Final = Board(
     "workload",
     "Workload details",
@@ -169,7 +170,15 @@ WORKLOAD: Final = Board(
     },
     single=True,
     rows=(
-        pods.pod_numbers(OWNED),
+        (
+            number(
+                "Pods desired",
+                queries.otherwise(DESIRED_PODS, STATE, queries.NO_VALUE),
+                panels.INFORMATION,
+                words={queries.NO_VALUE: ("Not set", panels.NEUTRAL)},
+            ),
+            *pods.pod_numbers(OWNED),
+        ),
         (pods.pod_table(OWNED, height=7),),
         pods.usage_graphs(OWNED),
         _usage_by_pod(OWNED, "{{pod}}"),
@@ -178,7 +187,7 @@ WORKLOAD: Final = Board(
                 "Replicas",
                 {
                     "ready": queries.otherwise(f"count({among(OWNED, queries.READY_PODS)})", STATE),
-                    "desired": f"sum({_per_workload(DESIRED, '$workload', '$type')})",
+                    "desired": DESIRED_PODS,
                 },
                 counted("pods"),
             ),

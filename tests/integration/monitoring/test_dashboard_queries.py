@@ -103,6 +103,11 @@ def test_a_panel_has_the_right_value(tmp_path, case):
     check(tmp_path, series, {query_of(*panel): value})
 
 
+def test_the_first_refusal_for_a_reason_is_drawn(tmp_path):
+    series = {'steersman_scheduler_refusals_total{reason="Insufficient cpu"}': "_x10 2x9"}
+    check(tmp_path, series, {f"sum({query_of('scheduling', 'Unschedulable reasons', '{{reason}}')})": 2})
+
+
 def test_no_number_or_table_claims_anything_while_nothing_is_scraped(tmp_path):
     panels = [panel for board in BOARDS.values() for panel in board["panels"] if panel["type"] != "timeseries"]
     queries = [with_variables(target["expr"]) for panel in panels for target in panel["targets"]]
