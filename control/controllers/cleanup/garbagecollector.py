@@ -4,7 +4,7 @@
 
 - Background: the API removes the owner at once, and this controller then deletes its dependents.
 - Foreground: the API adds the finalizer `foregroundDeletion`. The dependents are deleted first, and the finalizer is
-  removed when no blocking dependent remains. Objects in an ownership cycle do not wait for each other.
+  removed when no blocking dependent remains. Objects that block each other in a cycle do not wait.
 - Orphan: the API adds the finalizer `orphan`. The dependents lose their reference, and then the finalizer is removed.
 
 An owner that is in no cache is read from the API before it counts as absent, because a cache may be stale and a wrong
@@ -68,7 +68,7 @@ class Dependent:
     obj: KubeObject
     reference: OwnerReference
     has_other_owner: bool = False
-    in_cycle: bool = False  # it is also a direct or indirect owner of the reconciled object
+    in_cycle: bool = False  # the reconciled object blocks it too, directly or indirectly
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,9 +211,7 @@ class GarbageCollector(Controller[Key, View]):
                     enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
             elif meta.owner_references != old.metadata.owner_references:
                 enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
-                owner_uids = {ref.uid for ref in meta.owner_references}
-                removed = [ref for ref in old.metadata.owner_references if ref.uid not in owner_uids]
-                self._enqueue_waiting(removed, new.namespace, meta.revision, enqueue)
+                self._enqueue_waiting(old.metadata.owner_references, new.namespace, meta.revision, enqueue)
             if new.deleting and (FOREGROUND in meta.finalizers or ORPHAN in meta.finalizers):
                 enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
 
@@ -242,7 +240,7 @@ class GarbageCollector(Controller[Key, View]):
         self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
 
     def _enqueue_waiting(self, refs: Iterable[OwnerReference], namespace: str, cause: int, enqueue: Enqueue) -> None:
-        """Enqueue terminating owners that have lost a dependent."""
+        """Enqueue terminating owners, which a dependent may no longer block."""
         for ref in refs:
             owner = self._cached_owner(ref, namespace)
             if owner is not None and owner[1].deleting:
@@ -254,7 +252,7 @@ class GarbageCollector(Controller[Key, View]):
             self._absent.popitem(last=False)
 
     def _dependents(self, owner: KubeObject, ancestors: Set[str] = frozenset()) -> list[Dependent]:
-        """Return an owner's dependents. `ancestors` holds the UIDs of its own direct and indirect owners."""
+        """Return an owner's dependents. `ancestors` holds the UIDs of the owners that it blocks."""
         dependents, uid = [], owner.uid
         for informer in self._informers:
             for obj in informer.cache.by_index("owners", uid):
@@ -271,12 +269,14 @@ class GarbageCollector(Controller[Key, View]):
         return dependents
 
     def _ancestor_uids(self, obj: KubeObject) -> set[str]:
-        """Return the UIDs of an object's direct and indirect owners, as far as the caches show them."""
+        """Return the UIDs of the owners that an object blocks, directly or indirectly, as far as the caches show them."""
         uids: set[str] = set()
         to_visit = [obj]
         while to_visit:
             current = to_visit.pop()
             for ref in current.metadata.owner_references:
+                if not ref.block_owner_deletion:
+                    continue
                 owner = None if ref.uid in uids else self._cached_owner(ref, current.namespace)
                 uids.add(ref.uid)
                 if owner is not None:
@@ -325,5 +325,5 @@ class GarbageCollector(Controller[Key, View]):
             owner: KubeObject = live
         else:
             owner = cached[1]
-        waits = owner.deleting and FOREGROUND in owner.metadata.finalizers and ref.block_owner_deletion
+        waits = owner.deleting and FOREGROUND in owner.metadata.finalizers
         return Owner.WAITING if waits else Owner.PRESENT

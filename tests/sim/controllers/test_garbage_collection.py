@@ -75,3 +75,36 @@ async def test_an_owner_that_cannot_be_read_keeps_its_dependents(world: Any, mon
     await create(world, "kept", {"apiVersion": "v1", "kind": "Secret", "name": "db", "uid": "2"})
     assert get.called
     assert "kept" in await names(world)
+
+
+async def delete_in_foreground(world: Any) -> tuple[dict[str, str], dict[str, str]]:
+    """Start the deletion of an owner whose dependent blocks it, and return references to both."""
+    owner = await create(world, "owner")
+    dependent = await create(world, "dependent", owner | {"blockOwnerDeletion": True}, finalizers=["example.com/a"])
+    await world.client.delete("configmaps", "owner", propagation="Foreground")
+    await world.fixpoint()
+    return owner, dependent
+
+
+async def exists_after(world: Any, name: str, patched: str, reference: dict[str, Any]) -> bool:
+    """Give the object `patched` one owner reference, and return whether the object `name` remains."""
+    await world.client.patch("configmaps", patched, {"metadata": {"ownerReferences": [reference]}})
+    await world.fixpoint()
+    return name in {item["metadata"]["name"] for item in await world.client.list("configmaps")}
+
+
+async def test_an_owner_goes_when_its_dependent_stops_blocking(world: Any) -> None:
+    owner, _ = await delete_in_foreground(world)
+    assert not await exists_after(world, "owner", "dependent", owner)
+
+
+@pytest.mark.parametrize("blocks", [False, True])
+async def test_only_a_cycle_of_blocking_references_ends_the_wait(world: Any, blocks: bool) -> None:
+    _, dependent = await delete_in_foreground(world)
+    assert await exists_after(world, "owner", "owner", dependent | {"blockOwnerDeletion": blocks}) != blocks
+
+
+async def test_a_new_dependent_of_a_waiting_owner_is_deleted(world: Any) -> None:
+    owner, _ = await delete_in_foreground(world)
+    await create(world, "late", owner)
+    assert "late" not in await names(world)
