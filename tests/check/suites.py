@@ -136,6 +136,13 @@ _SUITES = (
         duration="<28 min",
     ),
     Suite(
+        "test-clusters",
+        "The pytest plug-in with Helm, kopf and pytest-xdist",
+        ("examples/testing/test_application.py",),
+        needs=("helm4",),
+        duration="<2 min",
+    ),
+    Suite(
         "etcd",
         "The store compared with etcd, and the lab tests on etcd",
         ("tests/integration/store/test_against_etcd.py", "./check e2e"),

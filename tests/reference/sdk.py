@@ -79,13 +79,13 @@ def _add_client_parts(module: ast.Module) -> None:
 
 def _add_testing_parts(module: ast.Module) -> None:
     """Add what `steersman.testing` exports from its private modules."""
-    folder = SDK / "steersman" / "_testing"
-    exported = list(_definitions(ast.parse((folder / "cluster.py").read_text())))
-    steering = {node.name: node for node in _definitions(ast.parse((folder / "steering.py").read_text()))}
-    (cluster,) = (node for node in exported if node.name == "Cluster")
+    for file in ("cluster.py", "steering.py"):
+        module.body += _definitions(ast.parse((SDK / "steersman" / "_testing" / file).read_text()))
+    classes = {node.name: node for node in module.body if isinstance(node, ast.ClassDef)}
+    cluster, steering = classes["Cluster"], classes["Steering"]
     cluster.body = [node for node in cluster.body if getattr(node, "name", "") != "__init__"]
-    cluster.body += _definitions(steering.pop("Steering"))
-    module.body += [*exported, *steering.values()]
+    cluster.body += _definitions(steering)
+    module.body.remove(steering)
 
 
 def _exports(package: ModuleType, names: list[str]) -> ast.Module:

@@ -24,14 +24,14 @@ CHECK_S: Final = 0.25  # between checks that the parent process and the cluster 
 SIGNALLED: Final = 128  # a shell adds the signal's number to this
 
 
-@click.command(context_settings={"allow_interspersed_args": False})
+@click.command("test-cluster", context_settings={"allow_interspersed_args": False})
 @click.argument("command", nargs=-1, metavar="[-- COMMAND [ARG]...]")
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Number of simulated nodes.")
 @files_option
 @recursive_option
 @click.option("--system-pod", is_flag=True, help="Run a simulated pod in kube-system, for suites that expect one.")
 @click.pass_obj
-def test_cluster(
+def start(
     session: Session, /, command: tuple[str, ...], nodes: int, files: tuple[str, ...], recursive: bool, system_pod: bool
 ) -> int:
     """Start a temporary cluster with simulated nodes, without root or containers.
@@ -63,6 +63,9 @@ def test_cluster(
             return _run(cluster, command, parent) if command else _serve(cluster, parent)
     except RuntimeError as error:
         raise click.ClickException(str(error)) from None
+
+
+test_cluster = start  # the name that `steer` looks up. A function of this name would be taken for a test
 
 
 def _serve(cluster: Cluster, parent: int) -> int:

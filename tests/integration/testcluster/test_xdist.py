@@ -1,21 +1,12 @@
-"""Whole projects on the plug-in: the example with Helm and kopf, and a suite under pytest-xdist."""
+"""A suite that uses the plug-in under pytest-xdist."""
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from tests.support.manual import ROOT
 from tests.support.testclusters import run_pytest
 
-pytestmark = [pytest.mark.suite("clients"), pytest.mark.needs("helm4")]
-
-
-def test_the_example_passes():
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", ROOT / "examples" / "testing"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert "3 passed, 1 skipped" in done.stdout, done.stdout
+pytestmark = pytest.mark.suite("test-clusters")
 
 
 def test_each_xdist_worker_has_its_own_cluster_and_explains_its_failure(tmp_path: Path):
