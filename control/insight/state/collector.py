@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from control.insight.state import cluster, workloads
+from control.insight.state import cluster, storage, workloads
 from control.insight.state.families import KindFamilies
 from control.insight.state.pods import PODS
 from control.store.interface import KeyValue
@@ -23,7 +23,7 @@ from control.store.interface import KeyValue
 log = logging.getLogger(__name__)
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
-ALL_KINDS: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.ALL_KINDS, *cluster.ALL_KINDS)
+ALL_KINDS: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.ALL_KINDS, *cluster.ALL_KINDS, *storage.ALL_KINDS)
 # A batch takes a few milliseconds to render. Other threads get the GIL between batches.
 BATCH_SIZE: Final = 100
 CACHE_TTL_S: Final = 600.0  # Prometheus usually scrapes at least once a minute
