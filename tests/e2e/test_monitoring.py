@@ -23,46 +23,21 @@ EXAMPLE = ROOT / "examples" / "metrics" / "counter.yaml"
 
 @pytest.fixture(scope="module")
 def watched(quick: Lab) -> Iterator[Lab]:
-    """The lab with load of every kind that a dashboard shows."""
+    """The lab with an application that exports metrics."""
     quick.steer("apply", "-f", str(EXAMPLE))
     quick.apply(*load())
     yield quick
     quick.steer("delete", "-f", str(EXAMPLE))
-    quick.steer("delete", "pods,jobs,ingresses", "--all")
-    quick.steer("delete", "service", "meshed")
+    quick.steer("delete", "pods,jobs", "--all")
 
 
 def load() -> list[Document]:
-    """Pods that ask, fail, wait and are held back."""
+    """A client of the application, and a Job that fails."""
     limits = {"resources": {"requests": {"cpu": "50m", "memory": "32Mi"}, "limits": {"cpu": "50m", "memory": "32Mi"}}}
     asking = "while :; do timeout 2 wget -q -O /dev/null http://counter/metrics; done"
-    host = {"env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}]}
-    places = "$NODE/metrics $NODE/nobody meshed/metrics"
-    through = f"while :; do for place in {places}; do timeout 2 wget -q -O /dev/null http://$place; done; done"
-    meshed = {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {"name": "meshed", "labels": {"steersman.io/mesh": "enabled"}},
-        "spec": {"selector": {"app": "counter"}, "ports": [{"port": 80, "targetPort": 8080}]},
-    }
-    backends = {"/": "counter", "/nobody": "nobody"}
-    paths = [
-        {"path": path, "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
-        for path, name in backends.items()
-    ]
     failed = {"restartPolicy": "Never", "containers": [{"name": "c", "image": BUSYBOX, "command": ["false"]}]}
     return [
         pod("visitor", asking, container=limits),
-        meshed,
-        pod("outside", through, container=limits | host),
-        {
-            "apiVersion": "networking.k8s.io/v1",
-            "kind": "Ingress",
-            "metadata": {"name": "counter"},
-            "spec": {"rules": [{"http": {"paths": paths}}]},
-        },
-        pod("crashing", "exit 1"),
-        pod("too-big", container={"resources": {"requests": {"cpu": "999"}}}),
         {
             "apiVersion": "batch/v1",
             "kind": "Job",

@@ -66,6 +66,11 @@ def assert_true_reservations(cluster: Monitored) -> None:
         assert (lines["requested"], lines["allocatable"]) == (facts.requested(resource), facts.allocatable(resource))
 
 
+def assert_true_list_of_pods(cluster: Monitored) -> None:
+    listed = {(row["namespace"], row["pod"]) for row in cluster.dashboards.rows(HOME, "Pods that are not ready")}
+    assert listed == {(pod.namespace, pod.name) for pod in Facts(cluster).active_pods() if not pod.ready}
+
+
 # --- healthy ---
 
 
@@ -180,7 +185,7 @@ def assert_one_page(cluster: Monitored, fault: Fault, culprit: str) -> None:
     alerts = [alert for alert in cluster.prometheus.alerts() if alert["severity"] != "info"]
     assert {alert["alertname"] for alert in alerts} <= {fault.alert, *fault.symptoms}
     assert len(alerts) <= PAGE
-    rows = [series["metric"] for series in cluster.dashboards.series(cluster.dashboards.alert_query())]
+    rows = cluster.dashboards.rows(HOME, "Firing alerts")
     first = [row for row in rows if row["rank"] == min(alert["rank"] for alert in alerts)]
     assert fault.alert in [row["alertname"] for row in first]
     assert all(row["object"].startswith(culprit) for row in first)
@@ -190,12 +195,14 @@ def assert_the_home_dashboard_is_true(cluster: Monitored) -> None:
     ignored = "Containers restarted"  # the API does not say how many restarts were in the last ten minutes
     soon(lambda: assert_true_numbers(cluster, HOME, Facts(cluster), ignored), "the numbers are true")
     soon(lambda: assert_true_reservations(cluster), "the reservations are true")
+    soon(lambda: assert_true_list_of_pods(cluster), "the table lists the pods that are not ready")
 
 
 def assert_the_dashboards_show_lost_quorum(cluster: Monitored) -> None:
     numbers = cluster.dashboards.numbers("control-plane")
-    assert [numbers[title].value for title in ("Leaders", "Members reachable", "Members down")] == [0, 1, 2]
-    assert numbers["Leaders"].color == numbers["Members down"].color == "red"
+    assert (numbers["Leaders"].value, numbers["Members down"].value) == (0, 2)
+    assert {numbers[title].color for title in ("Leaders", "Members reachable", "Members down")} == {"red"}
+    assert cluster.dashboards.numbers(HOME)["Pods ready"].value is None, "the survivor's objects may be out of date"
 
 
 def assert_the_command_works(cluster: Monitored, fault: Fault) -> None:

@@ -85,7 +85,8 @@ groups:
         for: 5m
         labels: {<<: *member, severity: warning}
         annotations:
-          summary: "Syncing the Raft log takes {{ $value | humanizeDuration }} on member {{ or $labels.member_name $labels.instance }}"
+          summary: >-
+            Syncing the Raft log takes {{ $value | humanizeDuration }} on member {{ or $labels.member_name $labels.instance }}
           description: >-
             Every write waits for the disks of a majority of members, and a slow leader can lose its leadership. Look for other
             processes that write to this disk, or move the log to a faster disk.
@@ -426,7 +427,9 @@ groups:
         expr: |
           group by (namespace, pod, container) (
             max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
-            or max_over_time(kube_pod_init_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
+            or max_over_time(
+              kube_pod_init_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m]
+            )
           )
           and on (namespace, pod) namespace_pod:kube_pod_info:not_ready
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
@@ -505,8 +508,8 @@ groups:
         labels:
           severity: critical
           rank: "5"
-          object: 'service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|:.*" "" }}'
-          command: 'steer why -n {{ $labels.namespace }} service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|:.*" "" }}'
+          object: 'service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|_.*" "" }}'
+          command: 'steer why -n {{ $labels.namespace }} service/{{ $labels.envoy_cluster_name | reReplaceAll ".*/|_.*" "" }}'
         annotations:
           summary: "The proxy cannot connect to the pods of {{ $labels.envoy_cluster_name }}"
           description: >-
@@ -621,7 +624,8 @@ groups:
         expr: |
           kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1
           unless on (namespace, persistentvolumeclaim) (
-            kube_persistentvolumeclaim_info and on (storageclass) kube_storageclass_info{volume_binding_mode="WaitForFirstConsumer"}
+            kube_persistentvolumeclaim_info
+            and on (storageclass) kube_storageclass_info{volume_binding_mode="WaitForFirstConsumer"}
             unless on (namespace, persistentvolumeclaim) kube_pod_spec_volumes_persistentvolumeclaims_info
           )
           unless on (namespace) namespace_pod:kube_pod_info:stranded

@@ -76,9 +76,9 @@ class Dashboards:
         """The text of each number that is red or orange, by title."""
         return {title: number.text for title, number in self.numbers(dashboard).items() if number.color in ALARMING}
 
-    def alert_query(self) -> Document:
-        """The query for the rows of the home dashboard's table of alerts."""
-        return self.panel(HOME, "Firing alerts")["targets"][0]
+    def rows(self, dashboard: str, title: str) -> list[dict[str, str]]:
+        """The labels of a table's rows, which its first query selects."""
+        return [series["metric"] for series in self.series(self.panel(dashboard, title)["targets"][0])]
 
     def without_data(self, dashboard: str, **variables: str) -> Iterator[tuple[str, str]]:
         """Yield the panel's title and the query, for each query without data.

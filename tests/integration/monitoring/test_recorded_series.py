@@ -85,7 +85,7 @@ def test_failed_requests_include_those_that_never_reached_a_pod(tmp_path: Path) 
         f"envoy_vhost_route_upstream_rq_total{{{route}}}": "0+7x9",
         f'envoy_vhost_route_upstream_rq{{{route},envoy_response_code="200"}}': "0+4x9",
         f'envoy_vhost_route_upstream_rq{{{route},envoy_response_code="503"}}': "0+1x9",
-        'envoy_cluster_upstream_rq_cancelled{envoy_cluster_name="shop/web:80"}': "0+3x9",
+        'envoy_cluster_upstream_rq_cancelled{envoy_cluster_name="shop/web_80"}': "0+3x9",
     }
     percent = expect("round(100 * cluster:failed_requests:ratio_rate1m)", "2m", {"{}": 60})
     check(tmp_path, scenario(series, percent), files=("recording.yml",))

@@ -31,7 +31,7 @@ LEADER = {'steersman_raft_is_leader{instance="a"}': "1x99"}
 WITHOUT_LEADER = ("SteersmanNoLeader", "SteersmanMembersNotScraped")
 RUNNING = {f"kube_pod_info{{{POD}}}": "1x99", f'kube_pod_status_phase{{{POD},phase="Running"}}': "1x99"}
 ROUTE = 'envoy_route="ingress/shop/web"'
-BACKEND = 'envoy_cluster_name="shop/web:80"'
+BACKEND = 'envoy_cluster_name="shop/web_80"'
 CASES: dict[str, Case] = {
     "SteersmanNoLeader": Case(
         {'steersman_raft_is_leader{instance="a"}': "0x99", 'steersman_raft_is_leader{instance="b"}': "0x99"},
