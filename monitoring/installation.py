@@ -182,7 +182,7 @@ def _failure(name: str, pod: Pod) -> str:
             remedy = f"It starts when the image can be pulled; `steer monitoring install --{name}-image` names another."
             return f"{waiting.message.rstrip('.')}. {remedy}"
         if last_run is not None and waiting is not None and container.restart_count >= CRASHES:
-            last_line = last_run.message.strip().rpartition("\n")[2] or last_run.reason
+            last_line = (last_run.message or "").strip().rpartition("\n")[2] or last_run.reason
             logs = shell_command("steer logs -n {} {} --previous", NAMESPACE, pod.name)
             return f"it keeps exiting with code {last_run.exit_code}: {last_line}. See `{logs}`"
     return ""

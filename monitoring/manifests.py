@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -81,7 +80,8 @@ def _prefer_node_of(name: str, deployment: Document) -> None:
 
 def _major_version(image: str) -> int:
     """Read Prometheus' major version from its image's tag. Tags such as `latest` count as version 3."""
-    return 2 if re.search(r":v?2(?:[.@-][^/]*)?$", image) else 3
+    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    return 2 if tag.removeprefix("v").partition(".")[0] == "2" else 3
 
 
 def _grafana_files(prometheus_url: str) -> list[Document]:

@@ -129,10 +129,9 @@ def pod_status(pods: str) -> str:
 
 def recent_restarts(where: str = "") -> str:
     """Return how often each container that restarted in the last 10 minutes did so."""
-    ordinary, init = (
-        f"round(increase(kube_pod_{kind}_status_restarts_total{{{where}}}[10m])) > 0"
-        for kind in ("container", "init_container")
-    )
+    counters = (f"kube_pod_{kind}_status_restarts_total{{{where}}}[10m]" for kind in ("container", "init_container"))
+    # `increase` would extrapolate. These counters are never reset, because a new pod has a new label `uid`.
+    ordinary, init = (f"max_over_time({counter}) - min_over_time({counter}) > 0" for counter in counters)
     return f"sum by (namespace, pod, container) ({ordinary} or {init})"
 
 

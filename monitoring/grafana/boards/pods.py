@@ -81,7 +81,7 @@ def usage_graphs(pods: str) -> list[Panel]:
 def pod_table(pods: str, height: int = 9) -> Panel:
     """List pods with their status and usage."""
     restarts = queries.total("kube_pod_container_status_restarts_total", pods, "namespace, pod")
-    columns = (
+    columns: tuple[Label | Value, ...] = (
         NAMESPACE_COLUMN,
         POD_COLUMN,
         STATUS_COLUMN,

@@ -50,7 +50,7 @@ def _workload_table() -> Panel:
     owned = _owned_pods(f'{IN_NAMESPACE}, workload_type=~"{"|".join(DESIRED)}"')
     finished_jobs = f"{_per_workload({'job': DESIRED['job']})} == 0"
     listed = f"{desired} unless {finished_jobs}"
-    columns = (
+    columns: tuple[Label | Value, ...] = (
         pods.NAMESPACE_COLUMN,
         Label("Workload", "workload", link("workload", namespace="Namespace", type="Type", workload="Workload"), 200),
         Label("Type", "workload_type", width=110),
