@@ -81,13 +81,15 @@ def test_released_backups_and_trash_restore_whole(
     old, flags, has_trash = released_steer(RELEASES[version]), repository_flags(tmp_path), version != "0.3.0"
     monkeypatch.setattr(labs, "STEER", old)
     monkeypatch.setattr(labs, "ROOT", old.parents[2])
-    with raised("rd", 1, 1, tmp_path, "--offline") as lab:
+    with raised("rd", 1, 2, tmp_path, "--offline") as lab:
         monkeypatch.undo()
 
         def old_steer(*arguments: str) -> None:
             subprocess.run([old, *arguments], env=lab.environment, cwd=tmp_path, check=True)
 
         saved = install(lab, "shop")
+        lab.steer("volume", "move", "image", "directory", "block", "-n", "shop")
+        assert "Orphaned" not in lab.steer("volume", "list")
         old_steer("backup", "create", *flags)
         in_volumes(lab, "shop", FILL)
         mixed = lab.run("backup", "restore", "-n", "shop", "--overwrite", *flags)
@@ -115,3 +117,15 @@ def test_released_backups_and_trash_restore_whole(
         old_steer("backup", "restore", "-n", "shop", "--overwrite", *flags)
         eventually(lambda: len(lab.client.list("trashedvolumes").items) == 3, "the replaced data is in the trash")
         assert len(json.loads(lab.steer("backup", "prune", "--keep=1", "-o", "json", *flags))["deleted"]) == 1
+
+        def descriptions() -> str:
+            files = lab.topology.directory.glob("hosts/*/state/volumes/.pvc-*.json")
+            volumes = [volume["metadata"]["name"] for volume in lab.client.list("persistentvolumes")]
+            return "".join(file.read_text() for file in files if file.stem.lstrip(".") in volumes)
+
+        # A released agent records no writes, so it must not keep a lineage.
+        assert "versions" in descriptions()
+        lab.command("stop")
+        old_steer("lab", "start", "--name", lab.topology.name)
+        eventually(lambda: "versions" not in descriptions(), "the released agents have dropped the lineages")
+        assert in_volumes(lab, "copy", DESCRIBE) == saved
