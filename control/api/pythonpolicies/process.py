@@ -21,6 +21,7 @@ WALL_CLOCK_FACTOR: Final = 10
 USAGE_POLL_S: Final = 0.05  # the interval between checks of a process's time limits
 CHECK_MEMORY_BYTES: Final = 256 << 20
 READ_BYTES: Final = 1 << 16
+STDERR: Final = 2
 TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 
@@ -75,9 +76,8 @@ class PolicyProcess:
 
     def start(self) -> None:
         """Start the process and load the policy. `ask` does this when needed. Raises PolicyError."""
-        self._process = subprocess.Popen(
-            COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd="/", env={}, bufsize=0
-        )
+        pipe = subprocess.PIPE  # also for what it prints: it may write to no file, and the member's log may be one
+        self._process = subprocess.Popen(COMMAND, stdin=pipe, stdout=pipe, stderr=pipe, cwd="/", env={}, bufsize=0)
         self._exchange(self._start, START_S)
 
     def _exchange(self, request: Any, timeout_s: float) -> Any:
@@ -103,16 +103,22 @@ class PolicyProcess:
         return response["result"]
 
     def _read(self, size: int, limit: _TimeLimit) -> bytes:
-        """Read exactly `size` bytes from the process's stdout. Raises TimeoutError, EOFError."""
+        """Read exactly `size` bytes from the process's stdout, and pass its stderr on. Raises TimeoutError, EOFError."""
         assert self._process is not None
         assert self._process.stdout is not None
-        source = self._process.stdout.fileno()
+        assert self._process.stderr is not None
+        source, printed = self._process.stdout.fileno(), self._process.stderr.fileno()
         poller = select.poll()
         poller.register(source, select.POLLIN)
+        poller.register(printed, select.POLLIN)
         parts: list[bytes] = []
         while size:
-            while not poller.poll(USAGE_POLL_S * 1000):
+            readable = dict(poller.poll(USAGE_POLL_S * 1000))
+            if printed in readable and not _pass_on(printed):
+                poller.unregister(printed)
+            if source not in readable:
                 limit.check()
+                continue
             part = os.read(source, min(size, READ_BYTES))
             if not part:
                 raise EOFError
@@ -125,7 +131,7 @@ class PolicyProcess:
         if process is None:
             return
         process.kill()
-        for stream in (process.stdin, process.stdout):
+        for stream in (process.stdin, process.stdout, process.stderr):
             with suppress(OSError):
                 if stream is not None:
                     stream.close()
@@ -138,6 +144,14 @@ class PolicyProcess:
                 self._process.kill()
         with self._lock:
             self._kill()
+
+
+def _pass_on(pipe: int) -> bool:
+    """Copy what a pipe has to this process's stderr. Returns False at its end."""
+    output = os.read(pipe, READ_BYTES)
+    with suppress(OSError):  # a full disk must not fail the policy
+        os.write(STDERR, output)
+    return bool(output)
 
 
 class _TimeLimit:

@@ -139,3 +139,12 @@ def test_the_users_own_file_runs_without_a_sandbox_if_there_is_none(monkeypatch:
         assert evaluate(policy, "1 + 1") == "2"
     finally:
         policy.close()
+
+
+def test_what_a_policy_prints_reaches_a_log_that_is_a_file(capfd: pytest.CaptureFixture[str]) -> None:
+    policy = PolicyProcess("talkative", "print('x' * 100_000, flush=True)\n" + POLICY, 5, 256 << 20)
+    try:
+        policy.start()
+    finally:
+        policy.close()
+    assert capfd.readouterr().err == "x" * 100_000 + "\n"
