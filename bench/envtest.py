@@ -36,6 +36,7 @@ from steersman.testing import local_cluster
 ROUNDS: Final = 5
 POLL_S: Final = 0.02
 TIMEOUT_S: Final = 120.0
+SETTLE_S: Final = 3.0  # CPU time and memory are read this long after a cluster became ready
 HOST: Final = "127.0.0.1"
 PEER: Final = "envtest"
 PROGRAMS: Final = ("etcd", "kube-apiserver")
@@ -103,6 +104,7 @@ def _finish_start(api: Api, began: float) -> Start:
     api.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", DEFINITION)
     api.create(WIDGETS, WIDGET)
     created_s = CLOCK.monotonic() - began
+    time.sleep(max(0.0, began + ready_s + SETTLE_S - CLOCK.monotonic()))
     servers = [int(pid) for pid in Path("/proc/thread-self/children").read_text().split()]
     return Start(ready_s, created_s, sum(map(cpu_s, servers)), sum(map(rss_mb, servers)))
 
