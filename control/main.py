@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import faulthandler
+import gc
 import logging
 import signal
 import sys
@@ -501,6 +502,8 @@ async def _run(config: MemberConfig) -> int:
             with contextlib.suppress(Exception):
                 await member.stop()
         return 1
+    if config.join:
+        gc.collect()  # joining may have retried for a long time
     process.finish_startup()
     trimming = asyncio.create_task(memory.trim_after_bursts(collect=member.release_memory))
     moved = asyncio.create_task(location.wait_for_change(lambda: bool(member.leadership.leader)))

@@ -81,11 +81,12 @@ class UndoForecast(msgspec.Struct, frozen=True):
 
 
 class Simulations:
-    """A member's simulations."""
+    """A member's simulations. For `trusted_policies`, see `PythonPolicies.trusted`."""
 
     def __init__(self, context: ApiContext, settings: Settings) -> None:
         self._context = context
         self._settings = settings
+        self.trusted_policies = False
         self._slots = SimulationSlots()
         self._threads = ThreadPoolExecutor(AT_ONCE + RESERVED, "simulation")
 
@@ -152,6 +153,7 @@ class Simulations:
             self._settings,
             seed=int(context.entropy.jitter() * (1 << 32)),
             memory=MEMORY + MEMORY_PER_BYTE * size,
+            trusted_policies=self.trusted_policies,
         )
 
     async def _state(self) -> tuple[int, list[KeyValue]]:

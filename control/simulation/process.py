@@ -35,7 +35,8 @@ def _limit(start: Start) -> None:
         os.nice(0 if start.undo else NICENESS)  # an undo must not starve on a busy host
     limits.setrlimit(limits.RLIMIT_CORE, (0, 0))
     limits.setrlimit(limits.RLIMIT_CPU, (start.processor_s, start.processor_s))
-    limits.setrlimit(limits.RLIMIT_DATA, (start.memory, start.memory))
+    if sys.platform != "darwin":  # macOS counts the whole address space, and refuses a limit below its present size
+        limits.setrlimit(limits.RLIMIT_DATA, (start.memory, start.memory))
 
 
 def main() -> None:

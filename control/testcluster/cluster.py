@@ -36,6 +36,7 @@ class Cluster:
         self._member = Member(config, clock, SystemEntropy())
         self._member.handlers.on_warning = self._record_warning
         self._member.policies.trusted = True  # they are the user's own, and macOS has no sandbox
+        self._member.handlers.simulations.trusted_policies = True
         self._nodes = Nodes(self._member, settings)
         self._warnings: Counter[tuple[str, str]] = Counter()
         self._saved: states.State = {}

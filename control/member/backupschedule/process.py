@@ -104,6 +104,6 @@ async def _clean_up(child: asyncio.subprocess.Process, directory: tempfile.Tempo
         async with asyncio.timeout(STOP_S):
             await child.wait()
     if child.returncode != 0:
-        with suppress(ProcessLookupError):
+        with suppress(ProcessLookupError, PermissionError):  # macOS refuses to signal a group of zombies
             os.killpg(child.pid, signal.SIGKILL)  # also kills leftover restic and ssh processes
     await asyncio.to_thread(directory.cleanup)

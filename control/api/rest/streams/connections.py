@@ -190,10 +190,11 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
     if sock is None or sock.family not in (socket.AF_INET, socket.AF_INET6):
         yield
         return
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for option, value in KEEPALIVE.items():
-        if hasattr(socket, option):
-            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
+    with suppress(OSError):  # macOS refuses options for a connection that has just been reset
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for option, value in KEEPALIVE.items():
+            if hasattr(socket, option):
+                sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), value)
     monitor = asyncio.create_task(_abort_when_dead(transport, sock))
     try:
         yield

@@ -26,6 +26,8 @@ def _refuse_linux_resources(event, arguments):
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), arguments[0])
     if event in ("socket.bind", "socket.connect") and str(arguments[1]).startswith("\0"):
         raise FileNotFoundError(errno.ENOENT, "macOS has no abstract sockets")
+    if event == "resource.setrlimit" and arguments[0] == resource.RLIMIT_DATA:
+        raise ValueError("current limit exceeds maximum limit")
 
 
 def _fcntl_with_full_sync(descriptor, command, *rest):
