@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +31,8 @@ def mount_point_of(directory: Path) -> Path:
 
 
 def _mount_id(directory: Path) -> str:
+    if sys.platform != "linux":
+        raise OSError("mount IDs exist only on Linux")
     handle = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         lines = Path(f"/proc/self/fdinfo/{handle}").read_text(encoding="utf-8").splitlines()
@@ -45,7 +48,7 @@ def is_mounted(point: Path) -> bool:
 
 def unmounted_in_fstab(directory: Path) -> Path | None:
     """Return the mount point of a directory's disk if /etc/fstab lists it and it is not mounted. Raises OSError."""
-    if not hasattr(os, "O_PATH") or not os.access(FSTAB, os.R_OK):
+    if sys.platform != "linux" or not os.access(FSTAB, os.R_OK):
         return None
     directory = directory.resolve()
     for line in os.fsdecode(FSTAB.read_bytes()).splitlines():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -15,6 +16,13 @@ class Space(NamedTuple):
     inodes: int
 
 
+def statvfs(directory: Path) -> os.statvfs_result:
+    """Measure a directory's file system. Raises OSError."""
+    if sys.platform == "win32":
+        raise OSError("Windows has no statvfs")
+    return os.statvfs(directory)
+
+
 def disk_id(directory: Path) -> str:
     """Return the ID of a directory's file system: "DEVICE-FSID-BOOT_ID". Raises OSError.
 
@@ -23,7 +31,7 @@ def disk_id(directory: Path) -> str:
     boot_id = ""
     with suppress(OSError):
         boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8").strip()
-    return f"{directory.stat().st_dev}-{os.statvfs(directory).f_fsid}-{boot_id}"
+    return f"{directory.stat().st_dev}-{statvfs(directory).f_fsid}-{boot_id}"
 
 
 def is_on_disk(directory: Path, disk: str) -> bool:
@@ -38,7 +46,7 @@ def mebibytes(size: int) -> int:
 
 def shortage(directory: Path, floor: Space, pending: int = 0) -> str:
     """Say what a disk lacks once `pending` more bytes are written, or return "" if `floor` stays free. Raises OSError."""
-    disk = os.statvfs(directory)
+    disk = statvfs(directory)
     if disk.f_bavail * disk.f_frsize - pending < floor.size:
         return f"not enough free space on the disk of {directory}, where {mebibytes(floor.size)} MiB must stay free"
     if disk.f_files and disk.f_favail < floor.inodes:  # Btrfs has no limit, and reports 0

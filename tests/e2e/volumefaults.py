@@ -29,9 +29,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_common.localvolumes import DEFAULT_PARENT, LAYOUT
+from steersman_common.trash import PERIOD
 from tests.e2e.raised import POLL_S, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (
@@ -172,7 +174,16 @@ class VolumeFaults:
         eventually(lambda: not self.conditions(name), "the claim says so")
         self.lab.in_pod(self.namespace, name, "touch /part/file")
         self.assert_kept(name, last)
+        self._retire_disk(name, disk)
+
+    def _retire_disk(self, name: str, disk: str) -> None:
+        """Erase a disk's volume, and make the node forget the disk, which it would miss after a power cut."""
+        volume = self.lab.client.get("persistentvolumeclaims", name, self.namespace)["spec"]["volumeName"]
+        self.lab.client.patch("persistentvolumes", volume, {"metadata": {"annotations": {PERIOD: "0"}}})
         self.lab.client.delete(Pod, name, self.namespace, grace=0)
+        self.lab.client.delete("persistentvolumeclaims", name, self.namespace)
+        eventually(lambda: volume not in [v["metadata"]["name"] for v in self.volumes()], "the volume is erased")
+        self.lab.on(self.node, f"rm $(grep -lx {disk} /var/lib/steersman/{PROVISIONED_RECORDS}/.disk-*)")
 
     def conditions(self, name: str) -> list[str]:
         status = self.lab.client.get("persistentvolumeclaims", name, self.namespace)["status"]

@@ -21,7 +21,7 @@ from steersman_cli.backup.restic import NoSpaceError, Restic
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.listing import list_trash
 from steersman_common.notfound import ignoring
-from steersman_common.room import Space, disk_id, shortage
+from steersman_common.room import Space, disk_id, shortage, statvfs
 from steersman_common.volumelisting import Volume
 
 BUFFERED_MAX: Final = 64 << 20  # bytes that restic may have read and not written yet: four of its pack files
@@ -76,7 +76,7 @@ async def _floors(client: AsyncClient, directory: Path) -> list[_Floor]:
 
 def _assumed_floors(directory: Path, trash: Sequence[Volume]) -> list[_Floor]:
     """The floor for a node that did not answer, if this host has one of its trashed volumes on a directory's disk."""
-    disk = os.statvfs(directory)
+    disk = statvfs(directory)
     space = Space(int(ASSUMED_SHARE * disk.f_blocks * disk.f_frsize), int(ASSUMED_SHARE * disk.f_files))
     for volume in trash:
         for path in (Path(volume.path), Path(f"{volume.path}.img")):
