@@ -21,6 +21,15 @@ def advised(output: str, suggestion: str) -> list[str]:
     return shlex.split(commands[-1])[1:]
 
 
+def suggested_commands(output: str) -> list[str]:
+    """Return the arguments of each `steer` command in the output that has no placeholder, as a line for a shell."""
+    commands = []
+    for line in output.splitlines():
+        commands += re.findall(r"`steer ([^`]+)`", line)
+        commands += re.findall(r"(?:^ *|[:$] +)steer ([^`]+?)\.?$", line)
+    return [command for command in dict.fromkeys(commands) if not re.search(r"\b[A-Z]{2,}\b", command)]
+
+
 def follow(lab: Lab, output: str, suggestion: str, *flags: str) -> list[str]:
     """Run a suggested command, which must succeed, and return its arguments. The caller checks its effect."""
     lab.steer(*(arguments := advised(output, suggestion)), *flags)

@@ -31,11 +31,7 @@ COUNT = int(EVENTS) if EVENTS.isdecimal() else len(EVENTS.split(","))
 def start_probe(events: Events) -> subprocess.Popen[str]:
     lab = events.lab
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    environment |= faketime() | {
-        "FAKETIME_TIMESTAMP_FILE": str(events.correct_clock),
-        "STEERSMAN_CONFIG": f"{lab.config}.probe",
-        "PYTHONPATH": str(lab.topology.host_directory(lab.topology.hosts[0]) / "etc"),  # for sitecustomize
-    }
+    environment |= faketime(events.correct_clock) | {"STEERSMAN_CONFIG": f"{lab.config}.probe"}
     argv = lab.switch_argv(sys.executable, "-m", probe.__name__)
     return subprocess.Popen(argv, env=environment, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
@@ -55,6 +51,7 @@ def test_a_cluster_heals_after_every_event(tmp_path: Path) -> None:
     with raised("a", MEMBERS, 2, tmp_path, "--offline", pool, store="embedded") as lab:
         lab.apply(*probe.applications(lab.topology))
         events = Events(lab, draw)
+        events.fake_clocks()
         with start_probe(events) as process:
             assert_heals(process, events, 0, PATIENCE_S)
             for number in range(1, COUNT + 1):

@@ -15,7 +15,7 @@ from steersman_cli.volumes.recovery import VolumeError
 from steersman_common import localvolumes as local
 from tests.e2e.advice import follow
 from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
-from tests.e2e.datahistories.steps import CHART
+from tests.e2e.datahistories.steps.applications import CHART
 from tests.e2e.labs import raised
 from tests.e2e.raised import BUSYBOX, Lab, eventually, pod
 from tests.e2e.sampledata import Claim, file_names, repository_flags, write_file

@@ -9,6 +9,7 @@ import atexit
 import gc
 import os
 import pickle
+import signal
 import subprocess
 import sys
 import traceback
@@ -34,11 +35,19 @@ class Result(NamedTuple):
 
 
 def run(
-    command: Command, env: Mapping[str, str] | None = None, *, target: str = "", prefix: Sequence[str] = ()
+    command: Command,
+    env: Mapping[str, str] | None = None,
+    *,
+    target: str = "",
+    prefix: Sequence[str] = (),
+    limit_s: int = 0,
 ) -> Result:
-    """Run a command, and interrupt it at the point whose ID is `target`. `prefix` is a wrapper such as `nsenter …`."""
+    """Run a command, and interrupt it at the point whose ID is `target`. `prefix` is a wrapper such as `nsenter …`.
+
+    SIGALRM ends a command that runs for longer than `limit_s`, unless that is 0.
+    """
     server = _server(tuple(prefix))
-    pickle.dump((command, {**os.environ, **(env or {})}, target), server.stdin)
+    pickle.dump((command, {**os.environ, **(env or {})}, target, limit_s), server.stdin)
     server.stdin.flush()
     return Result(*pickle.load(server.stdout))
 
@@ -54,12 +63,13 @@ def _server(prefix: tuple[str, ...]) -> subprocess.Popen[bytes]:
 def serve() -> None:
     """Run the commands that arrive on standard input, until it is closed."""
     while sys.stdin.buffer.peek():
-        command, environment, target = pickle.load(sys.stdin.buffer)  # imports a function's module, once
+        command, environment, target, limit_s = pickle.load(sys.stdin.buffer)  # imports a function's module, once
         if not callable(command):
             import_commands()
         gc.freeze()
         with TemporaryFile() as output, TemporaryFile() as log:
             if (child := os.fork()) == 0:
+                signal.alarm(limit_s)
                 _run_in_child(command, environment, target, output, log)
             status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
             if status < 0:  # what the orphans do, such as storing a truncated file, is part of the interruption

@@ -22,28 +22,51 @@ POOL = [str(SEGMENT[number]) for number in range(11, 160)]
 KINDS = ("suspend", "renewal", "clock_jump", "clock_step", "reboot", "new_address", "swap", "new_interface", "churn")
 
 
-def faketime() -> dict[str, str]:
+def faketime(directory: Path) -> dict[str, str]:
+    """Return the environment of a process whose clock is kept in a directory. See `set_clock`."""
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
     assert library, "libfaketime is not installed: run `scripts/setup --dev`"
-    return {"LD_PRELOAD": str(library), "FAKETIME_FORCE_MONOTONIC_FIX": "0", **faults.FAKETIME}
+    return {
+        "LD_PRELOAD": str(library),
+        "FAKETIME_FORCE_MONOTONIC_FIX": "0",
+        "FAKETIME_TIMESTAMP_FILE": str(directory / "clock"),
+        "PYTHONPATH": str(directory),  # for sitecustomize
+        **faults.FAKETIME,
+    }
+
+
+def set_clock(directory: Path, ahead_s: int, suspended_s: int = 0) -> None:
+    """Set how far a fake clock is ahead of the machine's."""
+    if not (directory / "sitecustomize.py").exists():
+        directory.mkdir(parents=True, exist_ok=True)
+        shutil.copy(Path(__file__).with_name("sitecustomize.py"), directory)
+    write_atomically(directory / "clock", f"{ahead_s:+}\n")
+    write_atomically(directory / "suspended", str(suspended_s))
 
 
 class Events:
-    """Has one method for each of `KINDS`, which draws the details, lets the event happen, and describes it."""
+    """Has one method for each of `KINDS`, which draws the details, lets the event happen, and describes it.
+
+    Events happen only to the hosts that are running. Call `fake_clocks` before the first event that changes a clock.
+    """
 
     def __init__(self, lab: Lab, draw: random.Random) -> None:
         self.lab, self.topology, self.draw = lab, cluster.load(lab.topology.name), draw
         self.addresses = {host: host.address for host in self.topology.hosts}
         self.age_s = 0  # how far the lab's correct time is ahead of the machine's
-        self.correct_clock = self.topology.directory / "clock"
+        self.correct_clock = self.topology.directory / "correct-clock"  # a directory for `faketime`
         self.rollouts = 0
         self._suspended_s = 0
-        environment = faketime() | {"FAKETIME_TIMESTAMP_FILE": faults.ETC / "clock", "PYTHONPATH": faults.ETC}
+
+    @property
+    def running(self) -> list[Host]:
+        return [host for host in self.topology.hosts if hosts.state(self.topology, host) != "off"]
+
+    def fake_clocks(self) -> None:
+        """Give every host a clock of its own, which takes a reboot."""
         for host in self.topology.hosts:
-            shutil.copy(Path(__file__).with_name("sitecustomize.py"), self._etc(host))
-            (self._etc(host) / "environment").write_text("".join(f"{k}={v}\n" for k, v in environment.items()))
-        self._set_clocks(self.topology.hosts)
-        self._reboot(self.topology.hosts)
+            self._install_clock(host)
+        self._reboot(self.running)
 
     def suspend(self) -> str:
         return self._suspend(self.draw.choice((600, 2 * HOUR, 8 * HOUR, 2 * DAY)))
@@ -117,7 +140,7 @@ class Events:
         return f"rollout {self.rollouts}"
 
     def _one_or_all(self) -> Sequence[Host]:
-        return self.topology.hosts if self.draw.random() < 0.2 else [self.draw.choice(self.topology.hosts)]
+        return self.running if self.draw.random() < 0.2 else [self.draw.choice(self.running)]
 
     def _etc(self, host: Host) -> Path:
         return self.topology.host_directory(host) / "etc"
@@ -125,20 +148,24 @@ class Events:
     def _log(self, host: Host) -> str:
         return (self.topology.host_directory(host) / "log" / f"{host.role}.log").read_text()
 
+    def _install_clock(self, host: Host) -> None:
+        self._set_clocks([host])
+        lines = [f"{name}={value}\n" for name, value in faketime(faults.ETC).items()]
+        (self._etc(host) / "environment").write_text("".join(lines))
+
     def _set_clocks(self, victims: Iterable[Host], error_s: int = 0) -> None:
-        write_atomically(self.correct_clock, f"{self.age_s:+}\n")
+        set_clock(self.correct_clock, self.age_s, self._suspended_s)
         for host in victims:
-            write_atomically(self._etc(host) / "clock", f"{self.age_s + error_s:+}\n")
-            write_atomically(self._etc(host) / "suspended", str(self._suspended_s))
+            set_clock(self._etc(host), self.age_s + error_s, self._suspended_s)
 
     def _suspend(self, seconds: int) -> str:
-        for host in self.topology.hosts:
+        for host in self.running:
             hosts.pause(self.topology, host, paused=True)
         self.age_s += seconds
         self._suspended_s += seconds
         self._set_clocks(self.topology.hosts)
         time.sleep(FREEZE_S)
-        for host in self.topology.hosts:
+        for host in self.running:
             hosts.pause(self.topology, host, paused=False)
         return f"asleep for {seconds / HOUR:.1f} h"
 
@@ -146,8 +173,11 @@ class Events:
         for host in victims:
             hosts.kill(self.topology, host)
         for host in victims:
-            cluster.start(self.topology, host)  # with the flags of its first boot
-            self._assign(host)
+            self._boot(host)
+
+    def _boot(self, host: Host) -> None:
+        cluster.start(self.topology, host)  # with the flags of its first boot
+        self._assign(host)
 
     def _assign(self, host: Host) -> None:
         """Give a host its address, and send a gratuitous ARP request, as a DHCP client does."""

@@ -1,184 +1,269 @@
-"""Sets up the lab of a history, and observes where its data is. The bytes are read from the nodes' disks."""
+"""A lab whose nodes have small disks, and the observation of where its data is.
+
+The API says only which directory a claim uses. Whether data exists, and which, is read from the disks.
+"""
 
 from __future__ import annotations
 
-import os
-import shutil
+import re
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from lab import cluster as labs
+from lab import hosts
 from steersman import ApiError, streams
-from steersman.document import Document
-from steersman_cli.volumes.listing import list_volumes
+from steersman.document import Document, annotations_of
+from steersman.types import Node, Pod
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
+from steersman_common.trash import TRASHED, TrashedVolume
 from steersman_common.volumedata import SWAPPING
-from steersman_common.volumelisting import Volume
+from tests.e2e.datahistories import contents
+from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, NO_DATA, WAITING
+from tests.e2e.datahistories.disks import Disk
 from tests.e2e.raised import Lab, eventually, pod
-
-# A claim's contents are the label of the last write, or one of these.
-GONE = "(no claim)"
-EMPTY = "(empty)"
-WAITING = "(waits for its data)"  # no pod can start on the claim
-NO_DATA = frozenset((GONE, EMPTY, WAITING))
+from tests.support.patience import PATIENCE_S
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
-FILE_BYTES = 256 << 10
-DISK_MIB, EVICTION_MIB = 400, 60
-LAB_FLAGS = (f"--node-flag=--eviction-hard=nodefs.available<{EVICTION_MIB}Mi",)
-TRASH_LIMIT_BYTES = (EVICTION_MIB + DISK_MIB // 20) << 20  # with less free space, a node erases its trash
+ORPHANED = "Orphaned"
+VOLUME_FILE = re.compile(r"(pvc-[0-9a-f-]{36})(\.img)?")
+EVICTION_BYTES = 60 << 20
+
+
+def eviction_flag(free_bytes: int) -> str:
+    return f"--node-flag=--eviction-hard=nodefs.available<{free_bytes}"
+
+
+LAB_FLAGS = (eviction_flag(EVICTION_BYTES),)
 
 
 class Copy(NamedTuple):
-    """A row of `steer volume list`, and what is on the disk."""
+    """A volume's directory on a node, and the object that names it.
 
-    volume: Volume
+    Attributes:
+        size: the bytes that it takes on the disk.
+        is_hidden: it is below the mount point of the node's disk, and not on that disk.
+        name: the PersistentVolume or TrashedVolume. For an orphan, the directory.
+        status: the phase of the PersistentVolume, the state in the trash, or Orphaned.
+    """
+
+    node: str
+    directory: str
     contents: str
+    size: int = 0
+    is_hidden: bool = False
+    name: str = ""
+    status: str = ORPHANED
+    claim: str = ""
+    is_moving: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.contents} ({self.status} {self.name} on {self.node})"
 
 
 class Observation(NamedTuple):
-    """The contents of each claim, by "namespace/name", and all volumes."""
+    """The state of the data.
+
+    Attributes:
+        claims: the contents of each claim, by "namespace/name".
+        volumes: the volume of each claim that is bound.
+        held: the claims on which no pod starts until an interrupted restore is repeated.
+        ready: the nodes that the API knows, and whether each is Ready.
+        pending: what the cluster is still doing.
+    """
 
     claims: dict[str, str]
+    volumes: dict[str, Copy]
     copies: list[Copy]
+    held: set[str]
+    ready: dict[str, bool]
+    pending: set[str]
+
+    @property
+    def with_data(self) -> list[Copy]:
+        return [copy for copy in self.copies if copy.contents not in NO_DATA]
 
     @property
     def stored(self) -> set[str]:
-        return {copy.contents for copy in self.copies} - NO_DATA
+        return {copy.contents for copy in self.with_data}
 
     @property
     def orphaned(self) -> set[str]:
-        return {copy.contents for copy in self.copies if copy.volume.status == "Orphaned"} - NO_DATA
+        return {copy.contents for copy in self.with_data if copy.status == ORPHANED}
 
 
 class SmallDiskLab:
-    """A lab whose nodes keep their volumes on small disks."""
+    """A lab whose nodes keep their volumes on small disks. Taking the lab down frees the disks."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, eviction_bytes: int = EVICTION_BYTES) -> None:
         self.lab, self.client = lab, lab.client
-        self._roots: dict[str, Path] = {}
-        self.find_nodes()
+        self.disks: dict[str, Disk] = {}
+        self._eviction_bytes = eviction_bytes
+        self._memory = lab.topology.directory / "disks"
+        self._memory.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self._memory], check=True)
+        for node in lab.nodes:
+            self.new_disk(node)
+            self.mount(node)
 
-    def find_nodes(self) -> None:
-        """Call this after adding or removing a node."""
-        lab, disk = self.lab, local.DEFAULT_PARENT
-        lab.topology = labs.load_running(lab.topology.name)
-        for node in set(lab.nodes) - self._roots.keys():
-            lab.on(node, f"mkdir -p {disk} && mount -t tmpfs -o size={DISK_MIB}m tmpfs {disk}")
-        self._roots = {node: Path(f"/proc/{lab.pid(node, 'node')}/root") for node in lab.nodes}
+    def new_disk(self, node: str) -> None:
+        if node in self.disks:
+            self.disks[node].destroy()
+        self.disks[node] = Disk(self._memory / node, self._eviction_bytes)
+
+    def mount(self, node: str) -> None:
+        self.lab.on(node, f"mkdir -p {local.DEFAULT_PARENT} && mount {self.disks[node].device} {local.DEFAULT_PARENT}")
+
+    def is_on(self, node: str) -> bool:
+        return node in self.disks and bool(self._init_process(node))
+
+    def is_reachable(self, node: str) -> bool:
+        """Whether a node runs, and has mounted its disk."""
+        return self.is_on(node) and self.disks[node].is_mounted
+
+    def _init_process(self, node: str) -> int:
+        return hosts.first_process(self.lab.topology, self.lab.topology.host(node))
 
     @contextmanager
     def nearly_full(self, spare_bytes: int = FILE_BYTES) -> Iterator[None]:
         """Leave just enough space for the trash to stay."""
-        fillers = [root / local.DEFAULT_PARENT[1:] / "filler" for root in self._roots.values()]
-        for filler in fillers:
-            size = shutil.disk_usage(filler.parent).free - TRASH_LIMIT_BYTES - spare_bytes
-            with filler.open("wb") as file:
-                os.posix_fallocate(file.fileno(), 0, max(1, size))
+        for disk in self.disks.values():
+            disk.crowd(spare_bytes)
         try:
             yield
         finally:
-            for filler in fillers:
-                filler.unlink()
+            for disk in self.disks.values():
+                disk.make_room()
 
-    def held(self) -> set[str]:
-        """The claims on which no pod starts until an interrupted restore is repeated."""
-        claims = self.client.list(CLAIMS)
-        return {key_of(claim) for claim in claims if SWAPPING in claim["metadata"].get("annotations", {})}
+    # --- observing ---
 
     def observe(self) -> Observation:
         """Wait until no volume is on its way into or out of the trash, and read all of them."""
-        return eventually(self._observe, "the volumes are at rest", every=0.3)
 
-    def _observe(self) -> Observation:
-        claims = self.client.list(CLAIMS).items
-        listing = self.client.call(list_volumes)
-        assert not listing.unsearched, listing.unsearched
-        assert not [claim for claim in claims if "deletionTimestamp" in claim["metadata"]], "a claim is terminating"
-        uids = {claim["metadata"]["uid"] for claim in claims}
-        copies = [Copy(volume, self._read(volume)) for volume in (*listing.volumes, *listing.trash)]
-        bound = {}
-        for volume, contents in copies:
-            spec = {} if volume.trashed else volume.document.get("spec", {})
-            uid = spec.get("claimRef", {}).get("uid")
-            is_leaving = uid and uid not in uids and spec["persistentVolumeReclaimPolicy"] == "Delete"
-            if volume.node in self._roots:
-                assert not is_leaving, f"{volume.name} is not in the trash yet"
-                assert volume.status not in ("Restoring", "Erasing"), f"{volume.name} is {volume.status}"
-            bound[uid, volume.name] = contents
-        by_key = {}
+        def at_rest() -> Observation:
+            seen = self.look()
+            assert not seen.pending, seen.pending
+            return seen
+
+        return eventually(at_rest, "the volumes are at rest", every=0.3)
+
+    def look(self) -> Observation:
+        """Read the objects and the disks. This is not atomic. Raises ApiError, OSError."""
+        claims, volumes = self.client.list(CLAIMS).items, self.client.list(VOLUMES).items
+        trash, nodes = self.client.list(TrashedVolume).items, self.client.list(Node).items
+        on_disk = [copy for node in self.disks for copy in self._read_disk(node)]
+        by_place = {(copy.node, copy.directory): copy for copy in on_disk}
+        reachable = set(filter(self.is_reachable, self.disks))
+        pending = {f"{key_of(claim)} is terminating" for claim in claims if "deletionTimestamp" in claim["metadata"]}
+        pending |= {str(copy) for copy in on_disk if copy.contents.startswith(DAMAGED)}  # or it was being unmounted
+        copies, bound, uids = [], {}, {claim["metadata"]["uid"] for claim in claims}
+        for trashed in trash:
+            copy = _copy_of(trashed.spec.volume, by_place)._replace(status=trashed.state)
+            copies.append(copy)
+            if copy.node in reachable and copy.status != TRASHED:
+                pending.add(f"{copy.name} is {copy.status}")
+        for volume in volumes:
+            copies.append(copy := _copy_of(volume, by_place))
+            uid = volume["spec"].get("claimRef", {}).get("uid")
+            bound[uid, copy.name] = copy
+            if copy.node not in reachable:
+                continue
+            is_deleted = "deletionTimestamp" in volume["metadata"] or (
+                uid and volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+            )
+            if is_deleted and uid not in uids:
+                pending.add(f"{copy.name} is not in the trash yet")
+            elif copy.size and local.LAYOUT not in annotations_of(volume) and not copy.is_moving:
+                pending.add(f"{copy.name} is not reported yet")
+        named = {(copy.node, copy.directory, copy.is_hidden) for copy in copies}
+        copies += [copy for copy in on_disk if (copy.node, copy.directory, copy.is_hidden) not in named]
+        held = {key_of(claim) for claim in claims if SWAPPING in annotations_of(claim)}
+        seen = Observation({}, {}, copies, held, {node.name: node.ready for node in nodes}, pending)
         for claim in claims:
-            name = claim["spec"].get("volumeName")
-            by_key[key_of(claim)] = bound.get((claim["metadata"]["uid"], name), WAITING) if name else EMPTY
-        return Observation(by_key, copies)
+            key, name = key_of(claim), claim["spec"].get("volumeName")
+            seen.claims[key] = WAITING if name or claim["spec"].get("dataSource") else EMPTY
+            if copy := bound.get((claim["metadata"]["uid"], name)):
+                seen.claims[key], seen.volumes[key] = copy.contents, copy
+        return seen
 
-    def _read(self, volume: Volume) -> str:
-        if volume.node not in self._roots:
-            return WAITING
-        directory = self._roots[volume.node] / volume.path[1:]
-        image = directory.with_name(f"{directory.name}.img")
-        with suppress(FileNotFoundError):
-            return _label((directory / "rows").read_bytes())
-        if image.exists():
-            return _read_image(image, image.stat().st_ctime_ns)
-        annotations = volume.document.get("metadata", {}).get("annotations", {})
-        is_lost = local.LAYOUT in annotations and local.LOSS_ACCEPTED not in annotations and not directory.exists()
-        return WAITING if is_lost else EMPTY
+    def _read_disk(self, node: str) -> list[Copy]:
+        """The volumes on a node's disk and below its mount point. Those that the node sees come last."""
+        disk, process = self.disks[node], self._init_process(node)
+        mount_point = self.lab.topology.host_directory(self.lab.topology.host(node)) / "state" / "volumes"
+        live = Path(f"/proc/{process}/root{local.DEFAULT_PARENT}") if process else None
+        own = list(_read_volumes(node, disk.directory, live if disk.is_mounted else None))
+        hidden = _read_volumes(node, mount_point, None if disk.is_mounted else live)
+        hidden = [copy._replace(is_hidden=True) for copy in hidden]
+        return [*hidden, *own] if disk.is_mounted else [*own, *hidden]
 
-    def write(self, key: str, label: str, *, long_path: bool) -> str:
-        """Replace a claim's file through a pod, which keeps running. Returns the contents that the pod found."""
+    # --- pods ---
+
+    def start(self, key: str, *, may_wait: bool = False) -> bool:
+        """Start a pod on a claim. With `may_wait`, return False at the first sign that the pod cannot start."""
         namespace, name = key.split("/")
         volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
         mounts = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
         self.stop(key)
-        self.lab.apply(
-            pod(name, "trap exit TERM; sleep 9999 & wait", volumes=volumes, container=mounts), namespace=namespace
-        )
-        self.lab.wait_ready(namespace, name)
-        script = f"cd /data; cat rows || true; yes {label} | head -c {FILE_BYTES} >rows"
-        if long_path:  # longer than PATH_MAX
-            nest = f"mkdir up; mv deep up/{'d' * 250}; mv up deep"
-            script += f"; if mkdir deep; then for _ in $(seq 17); do {nest}; done; fi"
-        command = ["sh", "-ec", f"{script}; sync -f rows"]
+        document = pod(name, "trap exit TERM; sleep 9999 & wait", volumes=volumes, container=mounts)
+        uid = self.client.create(document, namespace=namespace)["metadata"]["uid"]
+        deadline = time.monotonic() + PATIENCE_S / (15 if may_wait else 2)
+        while time.monotonic() < deadline:
+            with suppress(TimeoutError):
+                return bool(self.client.wait(Pod, name, lambda started: started.ready, namespace, timeout=1))
+            if (
+                may_wait
+                and self.client.list("events", namespace, fields=f"involvedObject.uid={uid},type=Warning").items
+            ):
+                break
+        return False
+
+    def replace_contents(self, key: str, label: str, *, long_path: bool) -> str:
+        """Write through the claim's pod. Returns the contents that the pod found."""
+        namespace, name = key.split("/")
+        command = ["sh", "-ec", contents.write_script(label, long_path=long_path)]
         result = self.client.call(lambda client: streams.run(client, name, command, namespace=namespace))
         assert result.code == 0, result.stderr
-        return _label(result.stdout)
+        return contents.of_rows(result.stdout)
+
+    def write(self, key: str, label: str, *, long_path: bool) -> str:
+        """Write through a pod, which keeps running. Returns the contents that the pod found."""
+        assert self.start(key), f"no pod starts on {key}"
+        return self.replace_contents(key, label, long_path=long_path)
 
     def stop(self, *keys: str) -> None:
-        """Delete the pods and Deployments that use these claims."""
+        """Delete the pods and Deployments that use these claims. A pod on a node that is off is deleted by force."""
 
         def stopped() -> bool:
-            users = [d for d in self.client.list("deployments") if mounted_claim(d) in keys]
-            for running in self.lab.pods(""):
-                if any(f"{running.namespace}/{claim}" in keys for claim in claim_names(running)):
-                    users.append(running.to_dict())
+            deployments = [d for d in self.client.list("deployments") if mounted_claim(d) in keys]
+            for metadata in (deployment["metadata"] for deployment in deployments):
+                self.client.delete("deployments", metadata["name"], metadata["namespace"])
+            users = [p for p in self.lab.pods("") if any(f"{p.namespace}/{claim}" in keys for claim in claim_names(p))]
             for user in users:
-                if "deletionTimestamp" not in user["metadata"]:
-                    self.client.delete(user["kind"], user["metadata"]["name"], user["metadata"]["namespace"])
-            return not users
+                if not self.is_on(user.spec.node_name):
+                    self.client.delete(Pod, user.name, user.namespace, grace=0)
+                elif not user.deleting:
+                    self.client.delete(Pod, user.name, user.namespace)
+            return not (deployments or users)
 
         eventually(stopped, f"no pod uses {keys}", every=0.2)
 
     def clear(self) -> None:
-        """Remove what a history has left."""
+        """Remove all volumes and the tests' namespaces."""
         names = [namespace["metadata"]["name"] for namespace in self.client.list("namespaces")]
         if names := [name for name in names if name.startswith("test-")]:
             self.lab.steer("delete", "namespace", "--ignore-not-found", *names)
-        for volume, _ in self.observe().copies:
-            if volume.trashed:
-                self.client.delete("trashedvolumes", volume.name)
-            if volume.status != "Orphaned" and not (volume.trashed and volume.node in self._roots):
-                kind = "trashedvolumes" if volume.trashed else VOLUMES
+        for copy in self.observe().copies:
+            if copy.status == TRASHED:
+                self.client.delete(TrashedVolume, copy.name)
+            elif copy.status != ORPHANED:
                 with suppress(ApiError):
-                    self.client.patch(kind, volume.name, {"metadata": {"finalizers": None}})
-                    self.client.delete(kind, volume.name)
-        for volume, _ in self.observe().copies:
-            self.lab.run("volume", "delete", volume.name, "--node", volume.node, "--yes")
+                    self.client.patch(VOLUMES, copy.name, {"metadata": {"finalizers": None}})
+                    self.client.delete(VOLUMES, copy.name)
+        for copy in self.observe().copies:
+            self.lab.run("volume", "delete", copy.name, "--node", copy.node, "--yes")
 
 
 def key_of(document: Document) -> str:
@@ -190,15 +275,29 @@ def mounted_claim(deployment: Document) -> str:
     return f"{deployment['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
 
 
-@cache
-def _read_image(image: Path, _changed_at: int) -> str:
-    return _label(subprocess.run(["/sbin/debugfs", "-R", "cat /rows", image], capture_output=True, check=True).stdout)
+def _read_volumes(node: str, parent: Path, live: Path | None) -> Iterator[Copy]:
+    """Read the volumes in a directory. `live` is that directory as its node sees it, with the images mounted."""
+    names = {match[1] for path in parent.glob("pvc-*") if (match := VOLUME_FILE.fullmatch(path.name))}
+    for name in sorted(names):
+        image = parent / f"{name}.img"
+        if not image.exists():
+            label = contents.of_directory(parent / name)
+            yield Copy(node, name, label, contents.disk_bytes(label), name=name)
+            continue
+        is_mounted = live is not None and (live / name).is_mount()
+        label = contents.of_directory(live / name) if is_mounted else contents.of_image(image)
+        yield Copy(node, name, label, image.stat().st_blocks * 512, name=name)
 
 
-def _label(data: bytes) -> str:
-    """The label that a file repeats. Every byte is compared."""
-    if not data:
-        return EMPTY
-    line = data[:40].partition(b"\n")[0] + b"\n"
-    is_whole = data == (line * (FILE_BYTES // len(line) + 1))[:FILE_BYTES]
-    return line.decode().strip() if is_whole else f"damaged: {len(data)} bytes of {line!r}"
+def _copy_of(volume: Document, by_place: dict[tuple[str, str], Copy]) -> Copy:
+    """Return what is in the directory that a PersistentVolume names."""
+    annotations, reference = annotations_of(volume), volume["spec"].get("claimRef")
+    place = annotations[local.SELECTED_NODE], PurePosixPath(volume["spec"]["local"]["path"]).name
+    had_data = annotations.keys() & {local.LAYOUT, local.COPY_OF} and local.LOSS_ACCEPTED not in annotations
+    copy = by_place.get(place) or Copy(*place, WAITING if had_data else EMPTY)
+    return copy._replace(
+        name=volume["metadata"]["name"],
+        status=volume.get("status", {}).get("phase", ""),
+        claim=f"{reference['namespace']}/{reference['name']}" if reference else "",
+        is_moving=bool(annotations.keys() & {local.MOVING_TO, local.JOURNAL}),
+    )

@@ -1,26 +1,33 @@
-"""The model of a history, and the invariants that are checked after every command.
+"""The model of a history, and the invariants that are checked after every step.
 
-1. No bytes disappear from the volumes and the trash, unless the user asked for that or was told.
+1. No bytes disappear from the nodes' disks, even if a backup has them. The exceptions are a pod that overwrites them,
+   trash whose space a pod has taken, a message that named them and that the user confirmed, and a disk that fails. No
+   history runs for as long as the trash keeps a volume.
 2. After exit code 0, each claim in the command's scope has the requested bytes. After a failure or a kill, it has its
    old bytes or the requested bytes, or it keeps pods waiting.
 3. No other claim changes, and a new claim is empty. So nobody gets another claim's data.
-4. No pod can start on a mix of overwritten and old claims (`History.restore`).
+4. Nothing is written below the mount point of a node's disk.
 
-A violation is recorded, and the model continues from the observed state, so one run can find several faults.
+The steps check what depends on the command, such as its advice. A violation is recorded, and the model continues from
+the observed state, so one run can find several faults.
 """
 
 from __future__ import annotations
 
-import shlex
+import time
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
-from textwrap import indent
 
-from tests.e2e.datahistories.cluster import GONE, NO_DATA, WAITING, SmallDiskLab
+from steersman_common.trash import TRASHED
+from tests.e2e.datahistories.cluster import Copy, Observation, SmallDiskLab
+from tests.e2e.datahistories.contents import GONE, NO_DATA, WAITING, shape_of
+from tests.e2e.datahistories.repository import Repository
 from tests.e2e.raised import eventually
-from tests.interruptions import Result, run
 from tests.support.patience import PATIENCE_S
+
+ERASURE_S = 3.0  # a node measures its disks every second, and then asks the control plane
 
 
 @dataclass
@@ -33,67 +40,142 @@ class Report:
 
 
 class Model:
-    """Which bytes each claim may have, and which must stay recoverable."""
+    """Which bytes each claim may have, and which must stay on a disk."""
 
-    def __init__(self, cluster: SmallDiskLab, environment: Mapping[str, str], report: Report) -> None:
-        self._cluster, self._environment, self._report = cluster, environment, report
-        self._last_step = ""
+    def __init__(self, cluster: SmallDiskLab, repository: Repository, seed: int, report: Report) -> None:
+        self._cluster, self._repository, self._seed, self._report = cluster, repository, seed, report
+        self._step = ""
+        self.steps = 0
         self.seen = cluster.observe()
         self.allowed: dict[str, set[str]] = defaultdict(lambda: {GONE})  # several after a kill: the node may continue
         self.previous: dict[str, str] = {}  # each claim's latest contents, which outlive the claim
-        self.expendable: set[str] = set()  # the contents that the user has given up
+        self.last_data: dict[str, str] = {}  # by claim and by directory: the last label that it had
+        self.last_claim: dict[str, str] = {}  # by directory
+        self.parents: dict[str, str] = {}  # by label: the contents that it replaced
+        self._given_up: set[tuple[str, str, str]] = set()
+        self._pressed: set[str] = set()  # the nodes on which pods have taken the space of the trash
+        self._spare: dict[str, tuple[int, int]] = {}
+
+    def begin(self, step: str) -> None:
+        self.steps += 1
+        self._report.steps += 1
+        self._step = step
+        print(f"[{self._seed}.{self.steps}] {step}", flush=True)
+
+    def require(self, condition: object, fault: str) -> None:
+        if not condition:
+            self._report.faults.append(f"seed {self._seed}, step {self.steps}, {self._step}: {fault}")
+            print(f"FAULT: {self._report.faults[-1]}", flush=True)
+
+    # --- what the model knows ---
 
     def contents(self, key: str) -> str:
         return self.seen.claims.get(key, GONE)
 
-    def log(self, step: str) -> None:
-        self._last_step = step
-        print(f"[{self._report.steps}] {step}", flush=True)
+    def with_data(self) -> dict[str, str]:
+        return {key: contents for key, contents in self.seen.claims.items() if contents not in NO_DATA}
 
-    def require(self, condition: object, fault: str) -> None:
-        if not condition:
-            self._report.faults.append(f"step {self._report.steps}, {self._last_step}: {fault}")
-            print(f"FAULT: {self._report.faults[-1]}", flush=True)
+    def descends(self, label: str, ancestor: str) -> bool:
+        """Whether data is `ancestor`, or came from it through pods' writes."""
+        while label != ancestor and label in self.parents:
+            label = self.parents[label]
+        return label == ancestor
 
-    def execute(self, words: Sequence[str], kill: int | str = 0) -> Result:
-        """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`."""
-        self.log(f"steer {shlex.join(words)}")
-        result = run(words, self._environment, target=f"kill #{kill}" if isinstance(kill, int) else f"kill at {kill}")
-        outcome = "killed" if result.status < 0 else "failed" if result.status else "succeeded"
-        self._report.outcomes[" ".join([word for word in words if word.isalpha()][:2])][outcome] += 1
-        place = f": {result.points[-1].id}" if result.status < 0 else ""
-        print(indent(f"{result.output[-1200:]}({outcome}{place})", "      "), flush=True)
-        self.require("Traceback" not in result.output, "the command crashed")
-        return result
+    def is_newest(self, copy: Copy) -> bool:
+        """Whether no other volume and no backup has these bytes, or later ones."""
+        place = (copy.node, copy.directory)
+        others = {other.contents for other in self.seen.with_data if (other.node, other.directory) != place}
+        is_superseded = any(self.descends(label, copy.contents) for label in others | self._repository.stored)
+        return copy.contents not in NO_DATA and not is_superseded
 
-    def judge(self, status: int, wants: Mapping[str, str], may: Mapping[str, Collection[str]] | None = None) -> None:
-        """Check the invariants. `wants` is what the user asked for, and `may` has other acceptable results."""
+    def give_up(self, copies: Iterable[Copy]) -> None:
+        """Let these copies disappear, also some steps later, unless a claim gets them first."""
+        self._given_up |= {(copy.node, copy.directory, copy.contents) for copy in copies}
+
+    # --- the invariants ---
+
+    def judge(
+        self,
+        status: int,
+        wants: Mapping[str, str],
+        may: Mapping[str, Collection[str]] | None = None,
+        *,
+        writer: str = "",
+        free: Collection[str] | None = (),
+    ) -> None:
+        """Check the invariants after a step.
+
+        Args:
+            wants: what the user asked for.
+            may: other acceptable results.
+            writer: the claim on which a pod ran.
+            free: the claims for which any result is acceptable; None for all claims.
+        """
         for key, contents in wants.items():
             self.allowed[key] = self.allowed[key] | {contents, WAITING} if status else {contents}
         for key, alternatives in (may or {}).items():
             self.allowed[key] |= {*alternatives}
-        kept, violations = self.seen.stored - self.expendable, []
+        self._wait_for_erasures()
+        before, violations = self.seen, []
 
         def holds() -> bool:
-            self.seen = self._cluster.observe()
-            violations[:] = [f"{label} was erased" for label in kept - self.seen.stored] + [
-                f"{key} has {self.contents(key)} instead of {' or '.join(sorted(self.allowed[key]))}"
-                for key in self.allowed.keys() | self.seen.claims.keys()
-                if self.contents(key) not in self.allowed[key]
-            ]
+            self.seen = self._cluster.look()
+            violations[:] = [*self._lost_data(before, writer), *self._wrong_claims(free)]
+            assert not (pending := self.seen.pending - before.pending), pending
             return not violations
 
         try:  # an observation is not atomic, and controllers may still be binding a claim
-            eventually(holds, "the invariants hold", within=PATIENCE_S / 30, every=1)
-        except AssertionError:
-            if not violations:
-                raise
-        self.require(not violations, f"after exit code {status}, {'; '.join(violations)}")
-        for key, allowed in self.allowed.items():
+            eventually(holds, "the invariants hold", within=PATIENCE_S / 10, every=0.4)
+        except AssertionError as error:
+            self.require(False, f"after exit code {status}, {'; '.join(violations) or error}")
+        for key in self.allowed.keys() | self.seen.claims.keys():
             is_settled = not status and key in (may or ()) and self.contents(key) != WAITING
-            if is_settled or self.contents(key) not in allowed:
+            if is_settled or self.contents(key) not in self.allowed[key]:
                 self.allowed[key] = {self.contents(key)}
-        self.previous |= self.seen.claims
+        self._remember()
 
-    def with_data(self) -> dict[str, str]:
-        return {key: contents for key, contents in self.seen.claims.items() if contents not in NO_DATA}
+    def _wait_for_erasures(self) -> None:
+        """If a step has used the space that a node keeps free, give the node time to erase its trash."""
+        for node, disk in self._cluster.disks.items():
+            has_trash = any((copy.node, copy.status) == (node, TRASHED) for copy in self.seen.copies)
+            if disk.is_low and disk.spare() != self._spare.get(node) and (has_trash or disk.is_crowded):
+                time.sleep(ERASURE_S)
+
+    def _lost_data(self, before: Observation, writer: str) -> list[str]:
+        gone = [copy for copy in before.with_data if copy.contents not in self.seen.stored]
+        if volume := self.seen.volumes.get(writer):
+            self._note_pressure(volume.node, before)
+        gone = [copy for copy in gone if (copy.node, copy.directory, copy.contents) not in self._given_up]
+        gone = [copy for copy in gone if copy.status != TRASHED or copy.node not in self._pressed]
+        hidden = {copy.directory for copy in before.copies if copy.is_hidden}
+        written = [copy for copy in self.seen.copies if copy.is_hidden and copy.directory not in hidden]
+        return [f"{copy} was erased" for copy in gone] + [f"{copy} is below the mount point" for copy in written]
+
+    def _note_pressure(self, node: str, before: Observation) -> None:
+        """Record whether a pod's write would have left too little space if the trash had stayed."""
+        present = {copy.directory for copy in self.seen.copies if copy.node == node and copy.size}
+        erased = [c for c in before.copies if (c.node, c.status) == (node, TRASHED) and c.directory not in present]
+        with suppress(KeyError):  # the node was removed
+            spare_bytes, spare_inodes = self._cluster.disks[node].spare()
+            freed_bytes = sum(copy.size + (128 << 10) for copy in erased)  # with directories and records
+            freed_inodes = sum(shape_of(copy.contents).files + 24 for copy in erased)
+            if spare_bytes < freed_bytes or spare_inodes < freed_inodes:
+                self._pressed.add(node)
+
+    def _wrong_claims(self, free: Collection[str] | None) -> list[str]:
+        if free is None:
+            return []
+        return [
+            f"{key} has {self.contents(key)} instead of {' or '.join(sorted(self.allowed[key]))}"
+            for key in self.allowed.keys() | self.seen.claims.keys()
+            if self.contents(key) not in self.allowed[key] and key not in free
+        ]
+
+    def _remember(self) -> None:
+        self.previous |= self.seen.claims
+        self.last_data |= self.with_data() | {copy.directory: copy.contents for copy in self.seen.with_data}
+        self.last_claim |= {copy.directory: copy.claim for copy in self.seen.copies if copy.claim}
+        self._given_up -= {(copy.node, copy.directory, copy.contents) for copy in self.seen.volumes.values()}
+        disks = self._cluster.disks
+        self._pressed = {node for node in self._pressed if node in disks and disks[node].is_low}
+        self._spare = {node: disk.spare() for node, disk in disks.items()}

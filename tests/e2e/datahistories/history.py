@@ -1,0 +1,208 @@
+"""A generated user, and how the next action is chosen.
+
+Faults need several steps on the same data, in a world that is not in order. So actions prefer the claim of the last
+step, and an action becomes more likely while the situation calls for it. Each history also stresses a few themes and
+leaves out others. An action first runs the steps that it needs, or does nothing.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import signal
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from random import Random
+from textwrap import indent
+from typing import NamedTuple
+
+from steersman.document import Document
+from tests.e2e.advice import suggested_commands
+from tests.e2e.datahistories.cluster import CLAIMS, Copy, SmallDiskLab
+from tests.e2e.datahistories.contents import NO_DATA, WAITING
+from tests.e2e.datahistories.model import Model, Report
+from tests.e2e.datahistories.repository import Repository
+from tests.e2e.datahistories.world import World
+from tests.interruptions import Result, run
+from tests.support.patience import PATIENCE_S
+
+KILL_CHANCE = 0.15
+URGENCY = 6  # how much more likely an action is while the situation calls for it
+ROOMY_BYTES = 48 << 20  # with this much spare space, no command may fail for lack of it
+UNCONFIRMED = "it reports success for data that no node has confirmed"
+READS_ONLY = re.compile(r"get |describe |\w+ list|cluster snapshot verify")
+
+Step = Callable[["History"], None]
+Situation = Callable[["History"], object]
+
+
+class Action(NamedTuple):
+    step: Step
+    weight: float
+    theme: str
+    urgent_if: Situation
+
+
+ACTIONS: list[Action] = []
+
+
+def action(weight: float = 1, theme: str = "", urgent_if: Situation = lambda _: False) -> Callable[[Step], Step]:
+    """Register an action. Every history has the actions without a theme."""
+
+    def register(step: Step) -> Step:
+        if re.search(os.environ.get("STEERSMAN_DATA_ACTIONS", ""), step.__name__):
+            ACTIONS.append(Action(step, weight, theme, urgent_if))
+        return step
+
+    return register
+
+
+@dataclass
+class Applications:
+    """What the cluster's objects say about the applications."""
+
+    projects: dict[str, str] = field(default_factory=dict)  # the claim of each Compose project
+    revisions: list[str] = field(default_factory=list)  # the claim of each revision of the chart
+
+
+class Snapshot(NamedTuple):
+    file: Path
+    applications: Applications
+    volumes: dict[str, Copy]
+
+
+class History:
+    """One namespace with an application, a chart and two Compose projects."""
+
+    def __init__(self, cluster: SmallDiskLab, directory: Path, seed: int, report: Report) -> None:
+        self.cluster, self.client, self.directory, self._report = cluster, cluster.client, directory, report
+        self.random = Random(seed)
+        self.namespace, self.copy = "test-shop", "test-copy"
+        self.focus = f"{self.namespace}/{self.random.choice(['db', 'files'])}"
+        self.world = World(cluster, self.random, directory.parent / "workstation")
+        self.repository = Repository(directory)
+        self.model = Model(cluster, self.repository, seed, report)
+        self.applications = Applications()
+        self.snapshots: list[Snapshot] = []
+        self.advice: list[str] = []  # the commands that the last command suggested
+        self.recovered: set[str] = set()  # the claims that got a trashed or orphaned volume since their last backup
+        self.explained: set[str] = set()  # the stranded claims about which the user has asked
+
+    def act(self, themes: Mapping[str, float]) -> None:
+        """Run one action. `themes` has a factor for the weights of each theme's actions."""
+        self.explained.intersection_update(self.stranded())
+        weights = [
+            each.weight * (themes.get(each.theme, 0) if each.theme else 1) * (URGENCY if each.urgent_if(self) else 1)
+            for each in ACTIONS
+        ]
+        self.random.choices(ACTIONS, weights)[0].step(self)
+
+    # --- choices ---
+
+    def chance(self, probability: float) -> bool:
+        return self.random.random() < probability
+
+    def choose(self, keys: Iterable[str]) -> str:
+        """One of these claims, preferably that of the last step; "" if there is none."""
+        if not (keys := sorted(keys)):
+            return ""
+        if self.focus not in keys or self.chance(0.2):
+            self.focus = self.random.choice(keys)
+        return self.focus
+
+    def choose_node(self, nodes: Iterable[str]) -> str:
+        """One of these nodes, preferably one with data of the last step's claim; "" if there is none."""
+        nodes = sorted(nodes)
+        near = [copy.node for copy in self.model.seen.with_data if self.claim_of(copy) == self.focus]
+        near = [node for node in near if node in nodes]
+        return self.random.choice(near if near and self.chance(0.8) else nodes or [""])
+
+    def unclaimed(self, *statuses: str) -> list[Copy]:
+        """The volumes with these statuses that have or had data."""
+        copies = [copy for copy in self.model.seen.copies if copy.status in statuses and copy.node]
+        return [copy for copy in copies if copy.directory in self.model.last_data and not copy.is_moving]
+
+    def choose_copy(self, *statuses: str) -> Copy | None:
+        copies = self.unclaimed(*statuses)
+        key = self.choose(map(self.claim_of, copies))
+        copies = sorted((copy for copy in copies if self.claim_of(copy) == key), key=lambda copy: copy.contents)
+        return self.random.choice(copies) if copies else None
+
+    def kill_point(self, writes: int) -> int:
+        return self.random.randint(1, writes) if writes and self.chance(KILL_CHANCE) else 0
+
+    # --- the situation ---
+
+    def claim(self, key: str) -> Document:
+        return self.client.get(CLAIMS, *reversed(key.split("/")))
+
+    def claim_of(self, copy: Copy) -> str:
+        return copy.claim or self.model.last_claim.get(copy.directory, "")
+
+    def is_reachable(self, key: str) -> bool:
+        """Whether a claim's node runs and has its disk. A claim without a volume needs all nodes."""
+        volume = self.model.seen.volumes.get(key)
+        return all(map(self.cluster.is_reachable, [volume.node] if volume else self.cluster.disks))
+
+    def stranded(self) -> list[str]:
+        """The claims whose data is missing or out of reach."""
+        seen = self.model.seen
+        return [
+            key
+            for key, contents in seen.claims.items()
+            if contents == WAITING or (contents not in NO_DATA and not self.is_reachable(key))
+        ]
+
+    def is_calm(self) -> bool:
+        """Whether nothing outside the cluster gives a command a reason to fail."""
+        disks = self.cluster.disks
+        nodes = {*disks, *self.model.seen.ready}
+        has_room = all(not disk.is_crowded and disk.spare()[0] > ROOMY_BYTES for disk in disks.values())
+        return has_room and all(map(self.cluster.is_reachable, nodes)) and self.repository.is_readable
+
+    # --- commands ---
+
+    def file(self, name: str, document: Document) -> Path:
+        (self.directory / name).write_text(json.dumps(document))
+        return self.directory / name
+
+    def execute(self, command: str, kill: int | str = 0) -> Result:
+        """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`."""
+        self.model.begin(f"steer {command}")
+        words, clock = shlex.split(command), self.world.workstation_environment()
+        is_stuck = self.stranded() or not all(map(self.cluster.is_reachable, self.cluster.disks))
+        result = run(
+            words,
+            self.cluster.lab.environment | self.repository.environment | clock,
+            target=f"kill #{kill}" if isinstance(kill, int) else f"kill at {kill}",
+            prefix=["env", *(f"{name}={value}" for name, value in clock.items())] if clock else (),
+            limit_s=int(PATIENCE_S / 4 if is_stuck else 2 * PATIENCE_S),  # the user does not wait for a lost node
+        )
+        outcome = "killed" if result.status < 0 else "failed" if result.status else "succeeded"
+        outcome = "abandoned" if result.status == -signal.SIGALRM else outcome
+        self._report.outcomes[" ".join([word for word in words if word.isalpha()][:2])][outcome] += 1
+        place = f": {result.points[-1].id}" if outcome == "killed" and result.points else ""
+        print(indent(f"{result.output[-2000:]}({outcome}{place})", "      "), flush=True)
+        self.model.require("Traceback" not in result.output, "the command crashed")
+        self.advice = [each for each in suggested_commands(result.output) if not READS_ONLY.match(each)]
+        return result
+
+    def steer(
+        self,
+        command: str,
+        wants: Mapping[str, str] | None = None,
+        may: Mapping[str, Collection[str]] | None = None,
+        *,
+        writes: int = 0,
+    ) -> Result:
+        """Run and judge a command. It may be killed before one of its first `writes` writes, and then be repeated."""
+        filled = [key for key, data in (wants or {}).items() if data not in (*NO_DATA, self.model.contents(key))]
+        result = self.execute(command, self.kill_point(writes))
+        self.model.judge(result.status, wants or {}, may)
+        if not result.status and not all(map(self.is_reachable, filled)):
+            self.model.require("warning" in result.output.lower(), UNCONFIRMED)
+        is_repeated = result.status == -signal.SIGKILL and self.chance(0.5)
+        return self.steer(command, wants, may) if is_repeated else result

@@ -1,0 +1,162 @@
+"""`steer backup`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from steersman_common.trash import TRASHED
+from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
+from tests.e2e.datahistories.history import History, action
+from tests.e2e.datahistories.steps import claims, volumes
+
+
+def _saved_claims(user: History) -> set[str]:
+    backups = user.repository.backups.values()
+    return {key for backup in backups for key, contents in backup.claims.items() if contents != EMPTY}
+
+
+def _can_be_rescued(user: History) -> bool:
+    return not _saved_claims(user).isdisjoint(user.stranded())
+
+
+@action(0.7, urgent_if=lambda user: not user.repository.backups)
+def back_up(user: History) -> None:
+    model = user.model
+    result = user.steer("backup create", writes=25)
+    backups = user.repository.read(model.seen.volumes)
+    model.require(any(backup.is_complete for backup in backups) or result.status, "no complete backup is listed")
+    is_healthy = WAITING not in (*model.seen.claims.values(), *(copy.contents for copy in model.seen.copies))
+    is_healthy &= user.is_calm() and not model.seen.held
+    model.require(result.status <= 0 or not is_healthy, "the backup failed, although no data is missing")
+    for backup in backups:
+        wrong = {key: saved for key, saved in backup.claims.items() if saved != model.contents(key)}
+        model.require(not wrong, f"the backup has other data than the claims: {wrong}")
+        lacking = model.with_data().keys() - backup.claims.keys()
+        model.require(not (lacking and backup.is_complete), f"the backup is Complete without {sorted(lacking)}")
+
+
+@action(0.5)
+def prune(user: History) -> None:
+    """The nightly job."""
+    back_up(user)
+    needed = _saved_claims(user) & {key for key, contents in user.model.seen.claims.items() if contents != EMPTY}
+    user.steer("backup prune --keep 1", writes=10)
+    user.repository.read(user.model.seen.volumes)
+    lacking = needed.difference(*(backup.claims for backup in user.repository.backups.values()))
+    user.model.require(not lacking, f"the last backup of {sorted(lacking)} was deleted")
+
+
+@action(0.15, "repository", urgent_if=lambda user: not user.repository.is_readable)
+def change_password(user: History) -> None:
+    user.repository.is_readable = not user.repository.is_readable
+    user.model.begin(f"the user has the {'right' if user.repository.is_readable else 'wrong'} password")
+
+
+def _choose_backup(user: History) -> tuple[str, dict[str, str]]:
+    """A backup and its claims in the main namespace. Users restore after something has happened."""
+    if not user.repository.backups:
+        back_up(user)
+    if not _can_be_rescued(user):
+        write, delete = claims.write, claims.delete
+        for step in user.random.choice([[], [write], [write], [write, delete], [delete], [delete, claims.reinstall]]):
+            step(user)
+    if not user.repository.backups:
+        return "", {}
+    backup = user.random.choice([*user.repository.backups.values()][-2:])
+    return backup.id, {key: saved for key, saved in backup.claims.items() if key.startswith(user.namespace)}
+
+
+def _restore(user: History, arguments: str, wants: dict[str, str], may: Mapping[str, Collection[str]]) -> None:
+    model, is_calm = user.model, user.is_calm()
+    overwrite = user.chance(0.8 if wants.keys() & model.with_data().keys() - {*user.stranded()} else 0.3)
+    if is_stopped := user.chance(0.8):
+        user.cluster.stop(*wants)
+    before = {key: contents for key, contents in model.with_data().items() if user.is_reachable(key)}
+    is_free, earlier = all(model.contents(key) == GONE for key in wants), model.seen
+    unclaimed = [
+        c for c in user.unclaimed(*volumes.UNCLAIMED) if c.status == TRASHED or user.cluster.is_reachable(c.node)
+    ]
+    command = f"backup restore {arguments}{' --overwrite' * overwrite}"
+    for key in wants if "--to" in arguments else ():
+        volumes.give_up_leftovers(user, key)
+    last_swap = f"send volume_end #{2 * len(wants)}" if overwrite and len(wants) > 1 and user.chance(0.3) else ""
+    result = user.execute(command, last_swap or user.kill_point(24 if overwrite else 14))
+    model.judge(result.status, wants, may)
+    changing = {key for key in wants if before.get(key) != wants[key]} - model.seen.held
+    old = {key for key in changing if model.contents(key) == before.get(key)}
+    new = {key for key in changing if model.contents(key) == wants[key] != earlier.claims.get(key)}
+    model.require(not (overwrite and old and new), f"pods can start on the old {old} and the restored {new}")
+    model.require(overwrite or before.items() <= model.seen.claims.items(), "data was replaced")
+    if not result.status:
+        model.require(not model.seen.held & wants.keys(), "pods cannot start")
+        is_trashed = model.seen.orphaned <= earlier.orphaned or "orphaned" in result.output
+        model.require(is_trashed or not is_calm, "the replaced data is not in the trash")
+        for copy in unclaimed:
+            saved = wants.get(user.claim_of(copy), EMPTY)
+            if saved not in (copy.contents, EMPTY) and model.descends(copy.contents, saved):
+                model.require(copy.name in result.output, f"nothing says that {copy} is newer than the backup")
+        if is_calm and user.chance(0.2):
+            model.require(not user.steer(f"backup restore {arguments}", wants, may).status, "a repeat fails")
+    elif result.status > 0:
+        replaced = [key for key in before if model.contents(key) != before[key]]
+        model.require(is_stopped or not replaced, f"the failed restore replaced {replaced}")
+        model.require(not ("--claim" in arguments and is_free and is_calm), "the saved data cannot be restored")
+    elif user.chance(0.5):
+        prune(user)
+    else:
+        user.steer(command, wants, may)
+
+
+def _is_needed(user: History) -> bool:
+    return _can_be_rescued(user) or any(disk.is_crowded for disk in user.cluster.disks.values())
+
+
+@action(1.5, urgent_if=_is_needed)
+def restore_claim(user: History) -> None:
+    backup, saved = _choose_backup(user)
+    if key := user.choose(saved.keys() & user.stranded() or saved):
+        node = f" --to {user.random.choice(user.cluster.lab.nodes)}" * user.chance(0.2)
+        _restore(user, f"{backup} --claim {key}{node}", {key: saved[key]}, {})
+
+
+def _is_untested(user: History) -> bool:
+    return user.focus in user.recovered and user.focus in user.model.with_data() and user.is_calm()
+
+
+@action(0.7, urgent_if=_is_untested)
+def rehearse_restore(user: History) -> None:
+    """Make a backup, and restore a claim beside the original. Users do this after they have recovered data."""
+    if not (key := user.choose(user.model.with_data())):
+        return
+    user.recovered.discard(key)
+    back_up(user)
+    if backups := [backup for backup in user.repository.backups.values() if key in backup.claims]:
+        target = f"{user.namespace}/spare-{user.model.steps}"
+        _restore(user, f"{backups[-1].id} --claim {key} --into {target}", {target: backups[-1].claims[key]}, {})
+        if user.model.contents(target) != GONE and user.chance(0.8):
+            user.steer(f"delete {claims.named(target)}", {target: GONE})
+
+
+def _restore_all(user: History, target: str) -> None:
+    backup, saved = _choose_backup(user)
+    if not backup:
+        return
+    wants = {key.replace(user.namespace, target): contents for key, contents in saved.items()}
+    # The claims that had no data when the backup was made.
+    others = {key.replace(user.namespace, target) for key in user.model.previous} - wants.keys()
+    may = {key: NO_DATA for key in others if user.model.contents(key) == GONE}
+    _restore(user, f"{backup} -n {user.namespace}" + f" --into {target}" * (target != user.namespace), wants, may)
+
+
+@action(0.5, urgent_if=_is_needed)
+def restore_namespace(user: History) -> None:
+    _restore_all(user, user.namespace)
+
+
+@action(0.4)
+def copy_namespace(user: History) -> None:
+    _restore_all(user, user.copy)
+    copied = [key for key in user.model.seen.claims if key.startswith(user.copy)]
+    if copied and user.chance(0.8):
+        user.cluster.stop(*copied)
+        user.steer(f"delete namespace {user.copy}", dict.fromkeys(copied, GONE))
