@@ -87,6 +87,10 @@ class PersistentVolumeController(Controller[Key, View]):
             yield claim.namespace, claim.name
             if claim.spec.volume_name:
                 yield "", claim.spec.volume_name
+            elif claim.deleting:  # a volume may be reserved for it, as while a clone is copied
+                for volume in self._volumes.list():
+                    if is_bound_to(volume, claim):
+                        yield "", volume.name
 
         def volume_and_claims(volume: PersistentVolume) -> Iterator[Key]:
             yield "", volume.name

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -369,3 +370,12 @@ def test_claim_reports_that_its_class_does_not_exist(now: Any) -> None:
     (event,) = reconcile(View(claim(storageClassName="slow")), now).intents
     assert isinstance(event, RecordEvent)
     assert (event.reason, event.message) == ("ProvisioningFailed", 'storageclass.storage.k8s.io "slow" not found')
+
+
+def test_volume_is_reconciled_when_its_claim_is_deleted_before_it_is_bound() -> None:
+    clone, caches, enqueue = volume(claimRef=HELD), defaultdict(Mock), Mock()
+    caches[PersistentVolume].list.return_value = [clone, volume("other")]
+    PersistentVolumeController(Mock(cache=lambda kind, **_indexes: caches[kind])).watch(enqueue)
+    (claim_changed,) = caches[PersistentVolumeClaim].subscribe.call_args.args
+    claim_changed(claim(meta=GONE), None)
+    assert [call.args[0] for call in enqueue.call_args_list] == [("ka", "c"), ("", "v")]
