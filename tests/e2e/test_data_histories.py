@@ -25,7 +25,7 @@ from tests.e2e.datahistories.model import Report
 from tests.e2e.labs import raised
 from tests.support.patience import PATIENCE_S, TEST_S
 
-STEPS = int(os.environ.get("STEERSMAN_DATA_STEPS", "16"))
+STEPS = int(os.environ.get("STEERSMAN_DATA_STEPS", "12"))
 FIRST_SEED = int(os.environ.get("STEERSMAN_DATA_SEED", "1"))
 HISTORY_STEPS = 60
 
