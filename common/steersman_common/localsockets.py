@@ -47,6 +47,7 @@ class LocalSocket:
 
 def nonblocking_socket() -> socket.socket:
     """Return a new Unix socket. Connect it directly, because uvloop cannot connect to abstract sockets."""
+    assert sys.platform != "win32"
     new = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     new.setblocking(False)
     return new

@@ -103,10 +103,10 @@ def sync_data(descriptor: int) -> None:
 
 
 def reserve(descriptor: int, size: int) -> None:
-    """Extend a file with zeros that have space on the disk. It keeps its content. Raises OSError."""
+    """Extend a file with zeros that have space on the disk. Its content stays, but its position may move. Raises OSError."""
     if hasattr(os, "posix_fallocate"):
         os.posix_fallocate(descriptor, 0, size)
         return
-    end = os.fstat(descriptor).st_size
+    end = os.lseek(descriptor, 0, os.SEEK_END)
     while end < size:
-        end += os.pwrite(descriptor, bytes(min(_ZEROS, size - end)), end)
+        end += os.write(descriptor, bytes(min(_ZEROS, size - end)))

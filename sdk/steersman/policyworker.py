@@ -111,9 +111,10 @@ def _confine(source: str, memory: int) -> None:
     """Set the resource limits and enter the sandbox. Raises OSError if the process is not sandboxed."""
     _leave_root()
     _limit_resources(memory)
-    if sys.platform != "linux":
+    if sys.platform == "linux":
+        _policysandbox.confine(source)
+    else:
         raise OSError("the sandbox needs Linux")
-    _policysandbox.confine(source)
 
 
 def _limit_resources(memory: int) -> None:
