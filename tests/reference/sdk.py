@@ -137,10 +137,7 @@ def _type_blocks(module: ast.Module) -> Iterator[str]:
     for node in _definitions(module):
         if isinstance(node, ast.ClassDef):
             fields = [ast.unparse(field.target) for field in _fields(node)]
-            methods = [
-                method.name if "property" in _decorators(method) else f"{method.name}()"
-                for method in _definitions(node)
-            ]
+            methods = [method.name if _is_property(method) else f"{method.name}()" for method in _definitions(node)]
             rows.append((f"`{node.name}`", code_list(fields), code_list(methods)))
     yield table(("Type", "Fields", "Properties and methods"), rows)
 
@@ -157,9 +154,13 @@ def _decorators(node: ast.ClassDef | Function) -> set[str]:
     return {ast.unparse(decorator) for decorator in node.decorator_list}
 
 
+def _is_property(node: ast.ClassDef | Function) -> bool:
+    return not _decorators(node).isdisjoint(("property", "cached_property"))
+
+
 def _signature(function: Function, name: str) -> str:
     returns = _unparse(function.returns) if function.returns else "Any"
-    if "property" in _decorators(function):
+    if _is_property(function):
         return f"{name}: {returns}"
     arguments = copy.deepcopy(function.args)
     for positional in (arguments.posonlyargs, arguments.args):

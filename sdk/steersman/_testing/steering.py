@@ -5,13 +5,16 @@ The methods for one pod add a rule for it (`control.testcluster.rules`), and wai
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from steersman._testing.protocol import LOST
 from steersman.document import Document
-from steersman.types.core import ContainerStatus, Node, Pod
+from steersman.errors import ApiError
+from steersman.selectors import from_labels
+from steersman.types.core import ContainerStatus, Namespace, Node, Pod
 
 if TYPE_CHECKING:
     from steersman.sync import Client
@@ -53,7 +56,7 @@ class Steering:
         self,
         namespace: str,
         *,
-        labels: str = "",
+        labels: str | Mapping[str, str] = "",
         image: str = "",
         container: str = "",
         first_runs: int | None = None,
@@ -70,8 +73,8 @@ class Steering:
         """Decide what the containers of present and future pods do. A later rule overrides an earlier one.
 
         Args:
-            namespace: The pods' namespace, or "*" for all.
-            labels: A label selector for the pods.
+            namespace: The pods' namespace, or "*" for all. If it does not exist yet, you get a warning.
+            labels: A label selector for the pods, or labels that they must have.
             image: Only containers with this image. `*` matches any text.
             container: Only containers with this name. Init containers need `container` or `image`.
             first_runs: Only this many runs of each container. Later restarts ignore the rule.
@@ -86,7 +89,7 @@ class Steering:
             stop_seconds: The time from the stop signal to the exit, at most the grace period.
         """
         fields = {
-            "labels": labels,
+            "labels": labels if isinstance(labels, str) else str(from_labels(labels)),
             "image": image,
             "container": container,
             "firstRuns": first_runs,
@@ -103,6 +106,8 @@ class Steering:
         if not namespace:
             raise ValueError('name a namespace, or use "*" for all')
         number = self._call("add_rule", namespace=namespace, fields=fields)
+        if namespace != "*" and not self.client.list(Namespace, fields=f"metadata.name={namespace}"):
+            warnings.warn(f"the namespace {namespace} does not exist, so the rule matches no pod yet", stacklevel=2)
         return PodRule(lambda: self._call("remove_rule", number=number))
 
     def finish_pod(self, name: str, namespace: str | None = None) -> None:
@@ -195,7 +200,11 @@ class Steering:
         return added
 
     def lose_node(self, name: str) -> None:
-        """Simulate a power loss, and wait until the node is not ready. Its pods are replaced as in a real cluster."""
+        """Simulate a power loss, and wait until the node is not ready.
+
+        Its pods are replaced as in a real cluster. Those of a StatefulSet or with a ReadWriteOnce volume stay until
+        the node has the taint `node.kubernetes.io/out-of-service`.
+        """
         self._call("steer")
         self.client.patch(Node, name, {"metadata": {"annotations": {LOST: "true"}}})
         self.client.wait(Node, name, lambda node: not node.ready, timeout=TIMEOUT_S)
@@ -208,7 +217,11 @@ class Steering:
 
     def _unfinished_pod(self, name: str, namespace: str | None) -> Pod:
         self._call("steer")
-        pod = self.client.get(Pod, name, namespace)
+        try:
+            pod = self.client.get(Pod, name, namespace)
+        except ApiError as error:
+            error.add_note(f"in the namespace {namespace or 'default'}")
+            raise
         if pod.finished:
             raise ValueError(
                 f"pod {name} has already finished: call `simulate_pods` before the pod is created, for example with "

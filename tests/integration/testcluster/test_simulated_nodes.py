@@ -114,6 +114,17 @@ def test_rule_fails_a_future_job(cluster):
     assert pod.status.container_statuses[0].state.terminated.exit_code == 3
 
 
+def test_rule_for_a_missing_namespace_warns(cluster):
+    with pytest.warns(UserWarning, match="the namespace defualt does not exist"):
+        cluster.simulate_pods("defualt", exit_code=1)
+
+
+def test_rule_takes_labels_as_a_dictionary(cluster):
+    cluster.simulate_pods("default", labels={"app": "web"}, pull_error=True)
+    create_pod(cluster)
+    assert "app:1" in wait_until_stuck(cluster, "ImagePullBackOff").message
+
+
 def test_namespace_annotation_fails_a_job(cluster):
     annotations = {"steersman.io/simulate": '[{"image": "app:*", "exitCode": 1}]'}
     cluster.client.patch("namespaces", "default", {"metadata": {"annotations": annotations}})
