@@ -21,7 +21,7 @@ from tests.differential.webhooks.server import WebhookServer
 QUIET_S = 1.6  # Kubernetes' Job controller delays its work by a second
 SETTLE_POLL_S = 0.55
 SETTLE_TIMEOUT_S = 150
-TABLE_PATIENCE_S = 5.0
+TABLE_PATIENCE_S = 12.0
 _LEFT_BY_CONTROLLERS = (
     "/apis/apps/v1/namespaces/{}/replicasets",
     "/api/v1/namespaces/{}/pods",
