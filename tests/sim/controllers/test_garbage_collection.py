@@ -108,3 +108,11 @@ async def test_a_new_dependent_of_a_waiting_owner_is_deleted(world: Any) -> None
     owner, _ = await delete_in_foreground(world)
     await create(world, "late", owner)
     assert "late" not in await names(world)
+
+
+async def test_a_deleted_pod_that_no_node_will_stop_ends_as_failed(world: Any) -> None:
+    metadata, spec = {"name": "a", "finalizers": ["example.com/a"]}, {"containers": [{"name": "c", "image": "i"}]}
+    await world.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    await world.client.delete("pods", "a")
+    await world.advance(30, step=5)
+    assert [pod.status.phase for pod in world.pods()] == ["Failed"]
