@@ -21,6 +21,7 @@ PATH_LIMIT = 4096  # characters after which a path stops growing: a huge key is 
 CAUSE_LIMIT = 100  # errors or unknown fields that one response names
 DETAIL_LIMIT = 16 << 10  # characters of one error's explanation, which may repeat a pattern or an enum
 REFUSED_BY_KUBERNETES = "Steersman accepts this, but Kubernetes refuses it"  # ends the warning for such a request
+OMITTED = object()  # in place of a value that an error does not show
 
 
 def at(path: str, part: str | int) -> str:
@@ -49,6 +50,10 @@ def format_value(value: Any) -> str:
 
 class StricterCause(Cause):
     """A violation of a rule that a released version did not have."""
+
+
+def _titled(title: str, value: Any) -> str:
+    return title if value is OMITTED else f"{title}: {format_value(value)}"
 
 
 def added_causes(causes: Sequence[Cause], existing: Sequence[Cause]) -> list[Cause]:
@@ -124,7 +129,7 @@ class ErrorList:
         self._add("Required", "Required value", path, detail)
 
     def invalid(self, path: str, value: Any, why: str) -> None:
-        self._add("Invalid", f"Invalid value: {format_value(value)}", path, why)
+        self._add("Invalid", _titled("Invalid value", value), path, why)
 
     def mistyped(self, path: str, value: Any, why: str) -> None:
         self._add("TypeInvalid", f"Invalid value: {format_value(value)}", path, why)
@@ -134,7 +139,7 @@ class ErrorList:
         self._add("NotSupported", f"Unsupported value: {format_value(value)}", path, f"supported values: {names}")
 
     def duplicate(self, path: str, value: Any) -> None:
-        self._add("Duplicate", f"Duplicate value: {format_value(value)}", path, "")
+        self._add("Duplicate", _titled("Duplicate value", value), path, "")
 
     def forbidden(self, path: str, why: str) -> None:
         self._add("Forbidden", "Forbidden", path, why)

@@ -23,7 +23,7 @@ from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.sizes import size_of
 from control.registry.custom.values import list_map_key
 from control.registry.expressions import message_of, report_compile_error, report_refusal
-from control.registry.fielderrors import ErrorList, at, keyed
+from control.registry.fielderrors import OMITTED, ErrorList, at, keyed
 
 OBJECT_BUDGET: Final = 2_000_000  # the steps for all rules on one object, which take at most a second
 REASONS: Final = ("FieldValueRequired", "FieldValueForbidden", "FieldValueInvalid", "FieldValueDuplicate")
@@ -124,15 +124,16 @@ def _run(
         return True
     text = message_of(rule.message_program, values, budget) or text
     error_path = at(path, rule.field_path) if rule.field_path else path
+    shown = OMITTED if schema.type in ("object", "array") else value
     match rule.reason:
         case "FieldValueRequired":
             errors.required(error_path, text)
         case "FieldValueForbidden":
             errors.forbidden(error_path, text)
         case "FieldValueDuplicate":
-            errors.duplicate(error_path, type_name)
+            errors.duplicate(error_path, shown)
         case _:
-            errors.invalid(error_path, type_name, text)
+            errors.invalid(error_path, shown, text)
     return True
 
 
