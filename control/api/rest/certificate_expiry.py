@@ -2,7 +2,8 @@
 
     apiserver_client_certificate_expiration_seconds    requests by the remaining lifetime of their certificate
 
-Nodes are left out. Their certificates last a week and renew themselves, so they would always look about to expire.
+Short-lived certificates are left out, because they would always look about to expire. Nodes, scheduled backups and
+temporary users have them.
 
 A request only increments a counter for its certificate. Certificates are parsed during a scrape, or when more than
 `MAX_UNPARSED` are waiting.
@@ -15,17 +16,17 @@ from collections.abc import Iterable
 from typing import Final
 
 from cryptography import x509
-from cryptography.x509.oid import NameOID
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import HistogramMetricFamily, Metric
 
-from control.ca.identity import NODES
+from control.ca.certificates import DAY, NODE_LIFE
 from steersman.clock import Clock
 from steersman_common.histogram import cumulative
 
 HOUR_S, DAY_S = 3600.0, 86400.0
 _HOURS, _DAYS = (0, 0.5, 1, 2, 6, 12), (1, 2, 4, 7, 30, 90, 180, 360)
 BUCKETS: Final = (*(hours * HOUR_S for hours in _HOURS), *(days * DAY_S for days in _DAYS))
+SHORT_LIFE: Final = NODE_LIFE + DAY  # with a margin, because certificates are backdated
 MAX_UNPARSED: Final = 1_000  # parsing this many certificates takes a few milliseconds
 
 
@@ -51,8 +52,7 @@ class CertificateExpiry:
         now = self._clock.now()
         for encoded, requests in list(new_requests.items()):
             certificate = x509.load_der_x509_certificate(encoded)
-            groups = certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
-            if any(group.value == NODES for group in groups):
+            if certificate.not_valid_after_utc - certificate.not_valid_before_utc < SHORT_LIFE:
                 continue
             remaining_s = (certificate.not_valid_after_utc - now).total_seconds()
             self._counts[bisect_left(BUCKETS, remaining_s)] += requests
@@ -62,7 +62,7 @@ class CertificateExpiry:
         """Yield the histogram. prometheus-client may call this from any thread."""
         self._update_histogram()
         name = "apiserver_client_certificate_expiration_seconds"
-        description = "Remaining lifetime of the client certificates used in requests, except those of nodes"
+        description = "Remaining lifetime of the client certificates used in requests, except short-lived ones"
         yield HistogramMetricFamily(
             name, description, buckets=cumulative(BUCKETS, self._counts), sum_value=self._seconds
         )

@@ -58,6 +58,14 @@ def test_a_nodes_certificate_is_not_counted() -> None:
     assert registry.get_sample_value(f"{NAME}_count") == 0
 
 
+def test_the_short_lived_certificate_of_a_scheduled_backup_is_not_counted() -> None:
+    clock, registry = SystemClock(), CollectorRegistry()
+    authority, _ = CertificateAuthority.create(clock)
+    certificate = authority.issue_user("backup", [], dt.timedelta(hours=12)).certificate
+    CertificateExpiry(registry, clock).observe(ssl.PEM_cert_to_DER_cert(certificate.decode()))
+    assert registry.get_sample_value(f"{NAME}_count") == 0
+
+
 def test_certificates_do_not_accumulate_without_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("control.api.rest.certificate_expiry.MAX_UNPARSED", 2)
     clock, registry = SystemClock(), CollectorRegistry()
