@@ -235,7 +235,7 @@ groups:
             All certificates that the CA signed become invalid when it expires. Replace the CA and every certificate before
             then.
 
-      # The histogram leaves out the nodes' short-lived certificates. SteersmanCertificateExpiring covers those.
+      # The histogram leaves out certificates that last a week or less. SteersmanCertificateExpiring covers the nodes'.
       - alert: KubeClientCertificateExpiration
         expr: |
           histogram_quantile(0.01, sum by (le) (rate(apiserver_client_certificate_expiration_seconds_bucket[5m]))) < 7 * 86400
@@ -503,7 +503,7 @@ groups:
               <= 0.05 * sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_total[1m])),
             "namespace", "$1", "envoy_cluster_name", "([^/]+)/.*"
           ) > 0
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace) namespace_workload:kube_pod_info:stranded{workload_type!="daemonset"}
         for: 2m
         labels:
           severity: critical
@@ -516,10 +516,11 @@ groups:
             Clients give up while the proxy waits for a connection. Look for a NetworkPolicy that drops the traffic, or for a
             network fault between the nodes.
 
+      # No metric says which Services select a pod that has no address yet, so the namespace stands in for them.
       - alert: KubeServiceWithoutBackends
         expr: |
           kube_endpoint_address_available == 0
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace) namespace_workload:kube_pod_info:stranded{workload_type!="daemonset"}
         for: 5m
         labels:
           severity: warning
@@ -537,7 +538,8 @@ groups:
         expr: |
           kube_deployment_spec_replicas > kube_deployment_status_replicas_available
           unless changes(kube_deployment_status_replicas_updated[5m]) > 0
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace, deployment)
+          label_join(namespace_workload:kube_pod_info:stranded{workload_type="deployment"}, "deployment", "", "workload")
         for: 10m
         labels: &deployment
           severity: warning
@@ -552,7 +554,8 @@ groups:
       - alert: KubeDeploymentRolloutStuck
         expr: |
           kube_deployment_status_condition{condition="Progressing", status="false"} == 1
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace, deployment)
+          label_join(namespace_workload:kube_pod_info:stranded{workload_type="deployment"}, "deployment", "", "workload")
         labels: *deployment
         annotations:
           summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} is not progressing"
@@ -582,7 +585,10 @@ groups:
       - alert: KubeHpaNotScaling
         expr: |
           kube_horizontalpodautoscaler_status_condition{condition="ScalingActive", status="false"} == 1
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace, horizontalpodautoscaler) (
+            label_join(kube_horizontalpodautoscaler_info, "workload", "", "scaletargetref_name")
+            and on (namespace, workload) namespace_workload:kube_pod_info:stranded
+          )
         for: 5m
         labels: &autoscaler
           severity: warning
@@ -628,7 +634,9 @@ groups:
             and on (storageclass) kube_storageclass_info{volume_binding_mode="WaitForFirstConsumer"}
             unless on (namespace, persistentvolumeclaim) kube_pod_spec_volumes_persistentvolumeclaims_info
           )
-          unless on (namespace) namespace_pod:kube_pod_info:stranded
+          unless on (namespace, persistentvolumeclaim) (
+            kube_pod_spec_volumes_persistentvolumeclaims_info and on (namespace, pod) namespace_pod:kube_pod_info:stranded
+          )
         for: 15m
         labels: &claim
           severity: warning

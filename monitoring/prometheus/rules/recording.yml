@@ -93,6 +93,11 @@ groups:
             and on (namespace, pod) kube_pod_status_unschedulable
             and on () node:kube_node_status_condition:failing
           )
+      - record: namespace_workload:kube_pod_info:stranded
+        expr: |
+          group by (namespace, workload, workload_type) (
+            namespace_workload_pod:kube_pod_owner:relabel and on (namespace, pod) namespace_pod:kube_pod_info:stranded
+          )
       # The creation times of owned pods that are not ready, or whose container has ended lately.
       - record: namespace_pod:kube_pod_created:troubled
         expr: |

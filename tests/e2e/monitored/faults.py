@@ -120,7 +120,7 @@ def failed_backup(cluster: Monitored) -> Iterator[str]:
         yield "backups"
     finally:
         hidden.rename(cluster.repository)
-    eventually(lambda: lab.run("backup", "schedule", "run").returncode == 0, "a backup succeeds", every=5)
+    eventually(lambda: lab.steer("backup", "schedule", "run"), "a backup succeeds", every=5)
 
 
 SAMPLE = (
@@ -142,7 +142,6 @@ ALL = (
     Fault("failing route", partial(broken_route, mode="fail"), "SteersmanRouteFailing", 240),
     Fault("hanging route", partial(broken_route, mode="hang"), "SteersmanRouteFailing", 240),
     Fault("dead member", dead_member, "SteersmanMemberDown", 120),
-    Fault("failed backup", failed_backup, "SteersmanScheduledBackupFailing", 660),
     Fault(
         "full disk",
         full_disk,
@@ -151,4 +150,5 @@ ALL = (
         ("KubeNodePressure", "SteersmanRouteFailing"),
         prepare=small_disk,
     ),
+    Fault("failed backup", failed_backup, "SteersmanScheduledBackupFailing", 660),
 )

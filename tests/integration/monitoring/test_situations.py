@@ -9,6 +9,7 @@ from tests.integration.monitoring.promtool import DAY, Series, check, expect, fi
 ALWAYS, NEVER = "1x200", "0x200"
 LEADER = {'steersman_raft_is_leader{instance="a"}': ALWAYS}
 WEB = 'namespace="shop",deployment="web"'
+HPA = 'namespace="shop",horizontalpodautoscaler="web"'
 CLAIM = 'namespace="shop",persistentvolumeclaim="data"'
 
 
@@ -36,6 +37,11 @@ def deployment(available: str, updated: str = "9x200") -> Series:
     }
 
 
+def workload_of(pod_name: str, workload_type: str, workload: str) -> Series:
+    labels = f'namespace="shop",pod="{pod_name}",workload_type="{workload_type}",workload="{workload}"'
+    return {f"namespace_workload_pod:kube_pod_owner:relabel{{{labels}}}": ALWAYS}
+
+
 def agent(up: str) -> Series:
     pages = ("/metrics", "/metrics/cadvisor", "/metrics/resource")
     kubelet = {f'up{{job="kubelet",node="n",metrics_path="{page}"}}': up for page in pages}
@@ -56,6 +62,11 @@ def fires(directory: Path, series: Series, at: str, *alerts: str) -> None:
 
 def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None:
     series = node(NEVER) | agent(NEVER) | deployment(NEVER) | pod("left") | pod("new", phase="Pending", node="")
+    series |= workload_of("left", "deployment", "web") | workload_of("new", "deployment", "web")
+    series[f'kube_persistentvolumeclaim_status_phase{{{CLAIM},phase="Pending"}}'] = ALWAYS
+    series[f'kube_pod_spec_volumes_persistentvolumeclaims_info{{{CLAIM},pod="new"}}'] = ALWAYS
+    series[f'kube_horizontalpodautoscaler_info{{{HPA},scaletargetref_name="web"}}'] = ALWAYS
+    series[f'kube_horizontalpodautoscaler_status_condition{{{HPA},condition="ScalingActive",status="false"}}'] = ALWAYS
     series['kube_pod_status_unschedulable{namespace="shop",pod="new"}'] = ALWAYS
     series['kube_endpoint_address_available{namespace="shop",endpoint="web"}'] = NEVER
     series['up{job="pods",namespace="shop",pod="left",node="n"}'] = NEVER
@@ -65,6 +76,18 @@ def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None
 def test_a_dead_node_does_not_hide_a_crash_loop_on_another_node(tmp_path: Path) -> None:
     series = node(NEVER) | pod("web", node="other") | container("waiting_reason", ALWAYS, "CrashLoopBackOff")
     fires(tmp_path, series, "6m", "KubeNodeNotReady node/n", "KubePodCrashLooping pod/web")
+
+
+def test_a_daemonsets_pod_on_a_dead_node_hides_nothing_in_its_namespace(tmp_path: Path) -> None:
+    series = node(NEVER) | pod("logs") | workload_of("logs", "daemonset", "logs") | deployment(NEVER)
+    series['kube_endpoint_address_available{namespace="shop",endpoint="web"}'] = NEVER
+    series[f'kube_persistentvolumeclaim_status_phase{{{CLAIM},phase="Pending"}}'] = ALWAYS
+    unrelated = (
+        "KubeDeploymentReplicasMismatch deployment/web",
+        "KubeServiceWithoutBackends service/web",
+        "KubePersistentVolumeClaimPending pvc/data",
+    )
+    fires(tmp_path, series, "16m", "KubeNodeNotReady node/n", *unrelated)
 
 
 def test_lost_quorum_has_one_alert(tmp_path: Path) -> None:
