@@ -32,6 +32,7 @@ DATA_MISSING: Final = "DataMissing"
 DISK_FULL: Final = "DiskFull"
 READ_ONLY: Final = "ReadOnly"
 PROBLEMS: Final = (DATA_MISSING, DISK_FULL, READ_ONLY)
+NO_DISK: Final = "The volume's data is missing on"  # starts a PROBLEM_MESSAGE whose data may be intact on its disk
 DATA_UNCONFIRMED: Final = (
     "DataUnconfirmed"  # condition of a claim that came back from the trash, until its node reports
 )
@@ -86,6 +87,11 @@ def missing_message(volume: KubeObject, path: PurePath) -> str:
     return (
         f"The volume's data at {path} on {node_of(volume)} is missing: mount the disk that has it, or {_remedy(volume)}"
     )
+
+
+def no_disk_message(volume: KubeObject, reason: str) -> str:
+    """Explain that a volume's disk is not mounted, or cannot be read."""
+    return f"{NO_DISK} {node_of(volume)}, because {reason}"
 
 
 def node_gone_message(volume: KubeObject) -> str:

@@ -87,6 +87,12 @@ class TrashedVolume(KubeObject, frozen=True):
         return f"{reference.namespace}/{reference.name}" if reference is not None else ""
 
     @property
+    def deletion_order(self) -> tuple[int, str, int]:
+        """A key that sorts by the time of deletion. Only records without the volume's last revision need a clock."""
+        revision = str(self.spec.volume.get("metadata", {}).get("resourceVersion", ""))
+        return int(revision) if revision.isdecimal() else 0, self.metadata.creation_timestamp, self.metadata.revision
+
+    @property
     def volume_uids(self) -> list[str]:
         """The UIDs of the PersistentVolumes that have had this data, oldest first."""
         return [*self.volume.metadata.annotations.get(RESTORED_FROM, "").split(), self.spec.volume_uid]

@@ -36,10 +36,21 @@ _COMPARED_TO_CURRENT: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """Another copy, and how it relates to the subject of `copies_of`."""
+    """Another copy, and how it relates to the subject of `copies_of`. `doubt` is why its node cannot confirm it."""
 
     volume: Volume
     relation: Relation
+    doubt: str = ""
+
+    @property
+    def advice(self) -> str:
+        """Say what an unclaimed copy has, and how to get it."""
+        if not self.doubt:
+            return f"{self.description}. {rescue_advice(self.volume)}"
+        return (
+            f"{self.description}, but {self.volume.node} cannot confirm that copy: {self.doubt}. When it can, "
+            f"`{rescue_command(self.volume)}` gets the copy in a second claim"
+        )
 
     @property
     def description(self) -> str:
@@ -113,9 +124,14 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
     def rank(copy: Copy) -> tuple[bool, ...]:
         volume = copy.volume
         is_outdated = any(relation_of(volume, other) == Relation.OLDER for other in candidates)
-        return volume.claim != subject.claim, copy.relation == Relation.UNRELATED, is_outdated, bool(volume.trashed)
+        is_unrelated = copy.relation == Relation.UNRELATED
+        return volume.claim != subject.claim, is_unrelated, bool(copy.doubt), is_outdated, bool(volume.trashed)
 
-    return Copies(subject, sorted((Copy(volume, relation_of(volume, subject)) for volume in candidates), key=rank))
+    def doubt(volume: Volume) -> str:
+        return listing.gaps.get(volume.node, "") if volume.presence == Presence.UNKNOWN else ""
+
+    others = [Copy(volume, relation_of(volume, subject), doubt(volume)) for volume in candidates]
+    return Copies(subject, sorted(others, key=rank))
 
 
 def may_be_related(volume: Volume, other: Volume) -> bool:

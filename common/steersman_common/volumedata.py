@@ -94,6 +94,15 @@ def awaited_backup(claim: Mapping[str, Any]) -> str:
     return annotations.get(SWAPPING) or (annotations.get(RESTORING, "") if is_filling else "")
 
 
+def unfinished_restore_advice(namespace: str, claim: str) -> str:
+    """Say how to continue with a pending claim that has the annotation RESTORING."""
+    command = shell_command("steer delete pvc {}", claim, namespace=namespace)
+    return (
+        "repeat it with the same arguments. To give it up, stop the workload that would create the claim again empty, "
+        f"and delete the claim, which has no data yet: `{command}`"
+    )
+
+
 def swapping_message(namespace: str, claim: str, backup: str) -> str:
     """Explain the annotation SWAPPING, and what to do if its restore was interrupted."""
     command = shell_command("steer annotate pvc {} {}-", claim, SWAPPING, namespace=namespace)

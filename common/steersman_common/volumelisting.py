@@ -21,6 +21,7 @@ ORPHANED: Final = "Orphaned"
 MISSING: Final = "Missing"
 TERMINATING: Final = "Terminating"
 BACKED_UP: Final = "BackedUp"
+NOT_IN_CLUSTER: Final = "it is not in the cluster"
 
 
 class Presence(StrEnum):
@@ -153,7 +154,7 @@ def from_backup(document: Document, lineage: str) -> Volume:
 def join(
     stored: Iterable[Document],
     trash: Sequence[Volume],
-    nodes: Iterable[Document],
+    nodes: Sequence[Document],
     answers: Mapping[str, Disks | str],
     earlier_trash: Sequence[Volume] = (),
 ) -> Listing:
@@ -167,6 +168,9 @@ def join(
     on_disk = {node: answer.volumes for node, answer in disks.items()}
     volumes = _without_trash(compare(stored, nodes, on_disk), [*earlier_trash, *trash], on_disk)
     by_place = _by_place(on_disk)
+    departed = {volume.node for volume in (*volumes, *trash)} - {"", *answers}
+    departed -= {node["metadata"]["name"] for node in nodes}
+    unsearched |= dict.fromkeys(sorted(departed), NOT_IN_CLUSTER)
 
     def doubted(volume: Volume) -> Volume:
         is_doubtful = volume.presence == Presence.ABSENT and volume.node in unreadable

@@ -35,7 +35,7 @@ def admit_claim(request: Request, view: View) -> ApiError | None:
     elif request.operation == CREATE and view.namespace and not (spec.get("volumeName") or spec.get("dataSource")):
         owner = (view.namespace["metadata"].get("uid"), f"{request.namespace}/{name}", trash.TRASHED)
         if earlier := [item for item in _trash(view) if (item.spec.namespace_uid, item.claim, item.state) == owner]:
-            newest = max(earlier, key=lambda item: item.metadata.creation_timestamp)
+            newest = max(earlier, key=lambda item: item.deletion_order)
             advice = trash.restore_advice(newest.name, name, request.namespace)
             request.warnings.append(f"the claim {name} does not get its earlier data, which is in the trash. {advice}")
     return None

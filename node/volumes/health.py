@@ -89,8 +89,7 @@ def _without_disk(volume: PersistentVolume, notes: Path, reason: str) -> VolumeS
     layout = provisioned.expected_layout(volume, notes)
     if not layout or local.LOSS_ACCEPTED in volume.metadata.annotations:
         return None
-    message = f"The volume's data is missing on {local.node_of(volume)}, because {reason}"
-    return VolumeState(layout, recorded(volume).capacity, local.DATA_MISSING, message)
+    return VolumeState(layout, recorded(volume).capacity, local.DATA_MISSING, local.no_disk_message(volume, reason))
 
 
 def _smaller_capacity(volume: PersistentVolume) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 import pytest
@@ -24,6 +24,7 @@ class Outage(NamedTuple):
     check: str
     removal: str
     restore: str
+    repository_flags: Sequence[str]
 
 
 def refusal(lab: Lab, *arguments: str) -> str:
@@ -69,7 +70,7 @@ def outage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Outage]:
             lab.steer("backup", "restore", "--claim", name, *flags)
         lab.command("start", NODE)
         eventually(lambda: lab.steer("volume", "list").count("Orphaned") >= 2, "the node is back")
-        yield Outage(lab, check, removal, restore)
+        yield Outage(lab, check, removal, restore, flags)
 
 
 def test_the_removal_of_a_deleted_node_is_refused_for_all_its_volumes(outage: Outage) -> None:
@@ -90,6 +91,18 @@ def test_newer_data_is_adopted(outage: Outage) -> None:
     assert "volume delete" not in output
     arguments = follow(lab, output, "steersman_common.volumecopies: steer volume adopt {} --node={} --claim {}")
     assert in_claim(lab, arguments[arguments.index("--claim") + 1], "cat /data/rows") == "new\n"
+
+
+def test_adopted_data_reaches_the_node_of_its_claim_through_a_backup(outage: Outage) -> None:
+    lab, flags = outage.lab, outage.repository_flags
+    (adopted,) = (
+        claim["metadata"]["name"] for claim in lab.client.list("pvc", "default") if NODE in claim["metadata"]["name"]
+    )
+    output = refusal(lab, "volume", "move", adopted, "--to", "node-2")
+    lab.steer("backup", "create", *flags)
+    arguments = follow(lab, output, "volumes.moving: steer backup restore --claim {} --into {} --to {}", *flags)
+    copies = (arguments[arguments.index("--into") + 1], "changed")
+    assert [in_claim(lab, claim, "cat /data/rows") for claim in copies] == ["new\n", "old\n"]
 
 
 def test_older_data_can_be_erased(outage: Outage) -> None:

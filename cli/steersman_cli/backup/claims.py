@@ -49,6 +49,7 @@ from steersman_common.volumedata import (
     data_id,
     is_provisioned,
     swapping_message,
+    unfinished_restore_advice,
     volume_state,
 )
 from steersman_common.volumelisting import MISSING, ORPHANED, Volume, compare
@@ -349,9 +350,16 @@ class VolumeRestorer:
         volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
         volume = await or_none(self.client.get(VOLUMES, volume_name))
         if volume is None:
-            node = await self._create_volume(
-                saved, claim, is_own_copy=bool(awaited) and claim["status"]["phase"] == "Pending"
-            )
+            is_waiting = bool(awaited) and claim["status"]["phase"] == "Pending"
+            try:
+                node = await self._create_volume(saved, claim, is_own_copy=is_waiting)
+            except BaseException:
+                if is_waiting:
+                    self.progress.warn(
+                        f"the claim {namespace}/{name} stays Pending, so that no pod starts without its data. To finish "
+                        f"the restore, {unfinished_restore_advice(namespace, name)}"
+                    )
+                raise
         elif not belongs_to(volume, claim):
             raise BackupError(
                 f"the claim {namespace}/{name} is not bound to its volume {volume_name}: delete the claim first"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steersman_cli.backup.catalog import Backup
-from steersman_common.volumecopies import copies_of, rescue_advice
+from steersman_common.volumecopies import copies_of
 from steersman_common.volumelisting import BACKED_UP, Listing, Volume, from_backup
 
 
@@ -23,4 +23,4 @@ def newer_data(backup: Backup, listing: Listing, namespace: str = "", claim: str
             is_of_subject = volume.claim == subject.claim or volume.path == subject.path
             if is_of_subject and (volume.node, volume.name) not in named:
                 named.add((volume.node, volume.name))
-                yield f"compared to this backup, {copy.description}. {rescue_advice(volume)}"
+                yield f"compared to this backup, {copy.advice}"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from steersman_common.trash import TRASHED
-from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of, rescue_advice
+from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of
 from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
 
 
@@ -42,4 +42,4 @@ def for_listing(listing: Listing) -> Iterator[str]:
 def other_copies(listing: Listing, volume: Volume) -> Iterator[str]:
     """Yield a warning for each unclaimed copy that may have something that a volume lacks."""
     for copy in copies_of(listing, volume).worth_keeping:
-        yield f"{copy.description}. {rescue_advice(copy.volume)}"
+        yield copy.advice

@@ -15,10 +15,9 @@ from steersman_cli.machine import nodepages
 from steersman_common.notfound import ignoring
 from steersman_common.trash import TrashedVolume
 from steersman_common.volumecopies import may_be_related
-from steersman_common.volumelisting import Disks, Listing, Volume, class_directories, from_trash, join
+from steersman_common.volumelisting import NOT_IN_CLUSTER, Disks, Listing, Volume, class_directories, from_trash, join
 
 NODE_TIMEOUT_S: Final = 15.0  # how long a node may take to list the volumes on its disks
-NOT_IN_CLUSTER: Final = "it is not in the cluster"
 
 
 async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
@@ -32,12 +31,12 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
     stored = (await client.list("persistentvolumes")).items
     trash = await _visible_trash(client)
     listing = join(stored, trash, nodes, answers, earlier_trash)
-    for name in {node, *(volume.node for volume in (*listing.volumes, *trash))} - names - {""}:
-        answers[name] = NOT_IN_CLUSTER
-    if node:
-        answers |= await _ask(client, _related_nodes(listing.on(node), node) & names, parents)
-    listing = join(stored, trash, nodes, answers, earlier_trash)
-    return listing.on(node) if node else listing
+    if not node:
+        return listing
+    if node not in names:
+        answers[node] = NOT_IN_CLUSTER
+    answers |= await _ask(client, _related_nodes(listing.on(node), node) & names, parents)
+    return join(stored, trash, nodes, answers, earlier_trash).on(node)
 
 
 def _related_nodes(listing: Listing, node: str) -> set[str]:
@@ -73,8 +72,7 @@ async def list_trash(client: AsyncClient, namespace: str = "") -> list[Volume]:
             raise
         uid = (await client.get("namespaces", namespace))["metadata"]["uid"]
         trash = await client.list(TrashedVolume, fields=f"spec.namespace={namespace},spec.namespaceUID={uid}")
-    ordered = sorted(trash, key=lambda trashed: (trashed.metadata.creation_timestamp, trashed.metadata.revision))
-    return [from_trash(trashed) for trashed in ordered]
+    return [from_trash(trashed) for trashed in sorted(trash, key=lambda trashed: trashed.deletion_order)]
 
 
 async def _visible_trash(client: AsyncClient) -> list[Volume]:

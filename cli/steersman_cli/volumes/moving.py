@@ -29,7 +29,7 @@ from steersman_common import localvolumes as local
 from steersman_common import volumedata
 from steersman_common.lineage import Relation
 from steersman_common.shell import shell_command
-from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of
+from steersman_common.volumecopies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
 from steersman_common.volumelisting import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
 
 
@@ -55,6 +55,7 @@ def check_movable(volume: Volume) -> None:
 async def move(client: AsyncClient, volume: Volume, target: Node, progress: Progress) -> None:
     """Move a volume that no pod uses. Raises ApiError, VolumeError."""
     check_movable(volume)
+    await _check_place(client, volume, target.name)
     origin = f"{volume.node}/{volume.document['metadata']['uid']}"
     async with placement.mounts_blocked(client, volume, target.name):
         try:
@@ -65,9 +66,41 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
             layout = ""  # the volume was never used
         except transfer.DataExistsError as error:
             advice = await advice_for_place(client, target.name, volume.path)
-            raise VolumeError(f"{error}, so choose another node. {advice}") from None
+            raise VolumeError(f"{error}. {advice}. {_alternatives(volume, target.name)}") from None
         await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
     await _delete_original(client, volume, origin, progress)
+
+
+async def _check_place(client: AsyncClient, volume: Volume, target: str) -> None:
+    """Raises VolumeError if a node has another copy at the volume's path. The node checks again when it writes.
+
+    Reading the volume for a move that then fails would make the two copies count as diverged.
+    """
+    listing = await list_volumes(client, target)
+    was_copied = annotations_of(volume.document).get(local.COPIED_TO, "").partition("/")[0] == target
+    for other in (*listing.volumes, *listing.trash):
+        if other.path != volume.path or other.document.get("empty"):
+            continue
+        if was_copied and (other.status == ORPHANED or recovery.is_being_erased(other)):
+            continue  # `_copy` deletes what an interrupted move left
+        if other.status in UNCLAIMED:
+            comparison = advice_for(listing, other)
+        else:
+            comparison = f"Compared to this volume, {Copy(other, relation_of(other, volume)).description}"
+        raise VolumeError(f"{target} already has data at {volume.path}. {comparison}. {_alternatives(volume, target)}")
+
+
+def _alternatives(volume: Volume, target: str) -> str:
+    """Say how to continue without losing anything, if a node has another copy at a volume's path."""
+    refusal = f"While {target} has that copy, choose another node"
+    if volume.phase != "Bound":
+        return f"{refusal}, or adopt this volume and restore a backup of it on {target} with --into and --to"
+    name = f"{volume.claim.partition('/')[2]}-{target}"
+    command = shell_command("steer backup restore --claim {} --into {} --to {}", volume.claim, name, target)
+    return (
+        f"{refusal}, or copy this volume into a new claim there: run `steer backup create`, and then `{command}`. "
+        "Check the new claim before you delete the old one"
+    )
 
 
 async def advice_for_place(client: AsyncClient, node: str, path: str) -> str:

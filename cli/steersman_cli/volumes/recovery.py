@@ -16,7 +16,7 @@ import click
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, StorageClass
@@ -26,7 +26,7 @@ from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
 from steersman_common.volumecopies import UNCLAIMED
-from steersman_common.volumedata import DATA_ID, deletion_claim, is_provisioned
+from steersman_common.volumedata import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
 from steersman_common.volumelisting import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 
 VOLUMES: Final = "persistentvolumes"
@@ -82,6 +82,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     _check_unclaimed(volume, "Only orphaned and released volumes can be adopted")
     claim = await or_none(client.get(CLAIMS, claim_name, namespace))
     if claim is not None and claim["spec"].get("volumeName") and not _waits_for(claim, volume):
+        check_not_restoring(claim)
         raise VolumeError(
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
             "Name a new claim with --claim"
@@ -115,6 +116,16 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     if claim is None:
         await client.create(new_claim)
     return document
+
+
+def check_not_restoring(claim: Document) -> None:
+    """Raises VolumeError if a claim, whose name another volume needs, only waits for a backup's data."""
+    if (backup := annotations_of(claim).get(RESTORING)) and claim["status"]["phase"] == "Pending":
+        namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
+        raise VolumeError(
+            f"the claim {namespace}/{name} already exists, and waits for its data from backup {backup}. Choose a new "
+            f"name with --claim. If that restore has failed, you can {unfinished_restore_advice(namespace, name)}"
+        )
 
 
 def _waits_for(claim: Document, volume: Volume) -> bool:

@@ -13,7 +13,7 @@ from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VolumeError, matching, suggestion, until
+from steersman_cli.volumes.recovery import CLAIMS, VolumeError, check_not_restoring, matching, suggestion, until
 from steersman_cli.volumes.verification import node_problem
 from steersman_common.durations import days_as_hours, parse_duration
 from steersman_common.notfound import or_none
@@ -112,6 +112,7 @@ async def restore(
     key, spec = f"{target.name}/{claim_name}", trashed.spec.volume["spec"]
     existing = await or_none(client.get(CLAIMS, claim_name, target.name))
     if existing is not None and existing["spec"].get("volumeName") != volume.name:
+        check_not_restoring(existing)
         raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim")
     if existing is not None and "deletionTimestamp" in existing["metadata"]:
         raise VolumeError(f"the claim {key} is being deleted. Wait until it is gone, or choose a new name with --claim")

@@ -46,7 +46,7 @@ from steersman_common.trash import (
     period_of_replaced,
     restore_problem,
 )
-from steersman_common.volumedata import DATA_ID
+from steersman_common.volumedata import DATA_ID, awaited_backup
 
 SAVE_AGE_S: Final = 1800.0  # each new leader can delay an expiry by this much
 REMEMBERED_UIDS: Final = 20  # how many of its earlier UIDs a restored volume records
@@ -77,7 +77,12 @@ def move_to_trash(volume: PersistentVolume, disposal: Disposal, now: dt.datetime
 
 def _trashed_volume(volume: PersistentVolume, disposal: Disposal, now: dt.datetime) -> dict[str, Any]:
     annotations = {key: value for key, value in volume.metadata.annotations.items() if key not in TRANSIENT}
-    metadata = {"name": volume.name, "labels": volume.metadata.labels, "annotations": annotations}
+    metadata = {
+        "name": volume.name,
+        "resourceVersion": volume.metadata.resource_version,
+        "labels": volume.metadata.labels,
+        "annotations": annotations,
+    }
     return {
         "apiVersion": TrashedVolume.API_VERSION,
         "kind": TrashedVolume.KIND,
@@ -192,7 +197,8 @@ def _entitled_claim(view: View, plan: Plan) -> PersistentVolumeClaim | None:
     for claim, namespace_uid in view.requests:
         if not (problem := restore_problem(view.trashed, claim, namespace_uid)):
             return claim
-        plan.add(RecordEvent(reference(claim), WARNING, "FailedBinding", problem))
+        if not awaited_backup(claim.to_dict()):  # its volume is created when the data has arrived
+            plan.add(RecordEvent(reference(claim), WARNING, "FailedBinding", problem))
     return None
 
 

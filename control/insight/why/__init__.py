@@ -97,7 +97,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         state, absence = absent.examine(view, resource, namespace, name)
         if resource.kind == PersistentVolumeClaim.KIND and isinstance(remedy := absence.remedy, str):
             advice = copies.how_to_restore(view, namespace, name, remedy.rstrip("?") or "create it")
-            absence = replace(absence, remedy=advice or remedy)
+            absence = replace(absence, remedy=advice or remedy, findings=(*absence.findings, *copies.outages(view)))
         return structs.replace(_answer(view, reference, subject, [absence]), state=state)
     key = graph.Key(resource, namespace if resource.namespaced else "", name)
     if client:

@@ -14,12 +14,13 @@ from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatib
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED, PROBLEMS, is_local, node_of
+from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED, NO_DISK, PROBLEMS, is_local, node_of
 from steersman_common.references import claim_name, claim_names
-from steersman_common.volumedata import RESTORING
+from steersman_common.volumedata import RESTORING, unfinished_restore_advice
 
 STATE: Final = "is not bound"
 CREATE: Final = "create it, or fix the claim name in the pod"
+MOUNT: Final = "mount or repair that disk, which may still have all of the data. Waiting pods then start by themselves"
 
 
 def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | None:
@@ -106,8 +107,8 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
     volume = view.get(PersistentVolume, "", name)
     if volume is None and RESTORING in claim.metadata.annotations:
         return (
-            f"PersistentVolumeClaim {claim.name} waits for its data from a backup",
-            "wait for the restore to finish. If it was interrupted, repeat it with the same arguments",
+            f"PersistentVolumeClaim {claim.name} waits for its data from backup {claim.metadata.annotations[RESTORING]}",
+            f"unless that restore is still running, {unfinished_restore_advice(claim.namespace, claim.name)}",
         )
     if volume is None:
         from_trash = "if `steer volume list` shows it in this namespace's trash, use `steer volume restore`. Otherwise"
@@ -146,7 +147,9 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         explanation = Explanation(
             grade=Grade.WRONG, state=state, cause=cause, remedy=capacity.CHECK_DISK, findings=_users(view, claim)
         )
-        if problem.type == DATA_MISSING:
+        if problem.type == DATA_MISSING and problem.message.startswith(NO_DISK):
+            explanation = replace(explanation, remedy=MOUNT)
+        elif problem.type == DATA_MISSING:
             volume = view.get(PersistentVolume, "", claim.spec.volume_name)
             node = f"node {node_of(volume)}" if volume is not None else "its node"
             absence = f"the data of PersistentVolumeClaim {claim.name} is not available on {node}"

@@ -39,6 +39,7 @@ Frame = pb.StreamFrame
 
 POLL_S: Final = 0.2  # how soon a waiting thread notices that its stream broke
 BUSY_WAIT_S: Final = 30.0  # how long to wait for a volume's previous transfer to clean up
+ELSEWHERE: Final = "choose another node, or restore a backup into a new claim with --into"
 
 
 class Peer(Protocol):
@@ -187,11 +188,11 @@ class VolumeStreams:
         """Raise ConfigError if another volume has this volume's path here."""
         path, assigned = provisioned.path_of(volume), dict(self._assignments.volumes)
         if others := provisioned.others_at_path(volume, assigned.values()):
-            raise ConfigError(f"{path} has the data of the volume {others[0].name}: choose another node")
+            raise ConfigError(f"{path} has the data of the volume {others[0].name}: {ELSEWHERE}")
         if volume.name in assigned and not volume.uid:
             raise ConfigError(f"another command has created the volume {volume.name} meanwhile: repeat the command")
         if volume.name not in assigned and str(path) in self._trash.paths():
-            raise ConfigError(f"{path} has the data of a volume in the trash: choose another node")
+            raise ConfigError(f"{path} has the data of a volume in the trash: {ELSEWHERE}")
 
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
         overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold

@@ -1,12 +1,15 @@
 """`steer volume`: the commands that give up or erase data."""
 
 import json
+import shlex
 from unittest.mock import AsyncMock
 
 import pytest
 
 from steersman.client import AsyncClient
 from steersman_cli.machine import nodepages
+from steersman_common.volumedata import RESTORING
+from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 
 
@@ -65,3 +68,34 @@ def test_a_node_that_is_not_in_the_cluster_is_not_known_to_be_empty(steer, capsy
     with pytest.raises(SystemExit, match="1"):
         steer("volume check-removal node-9")
     assert "Cannot tell" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("is_adopted", [False, True])
+def test_a_move_onto_another_copy_names_a_safe_way(steer, cluster, namespace, monkeypatch, capsys, is_adopted):
+    volume = provision(cluster, namespace)
+    path = cluster.client.get("pv", volume)["spec"]["local"]["path"]
+    copy = {"path": path, "claim": f"{namespace}/data", "capacity": "1Gi", "volumeMode": "Filesystem"}
+    lineages = {"node-1": {"versions": ["a"]}, "node-2": {"versions": ["a", "b"]}}
+
+    async def page(_client, node, *_):
+        volumes = [copy | {"uid": node, "lineage": lineages[node]}] if node in lineages else []
+        return 200, json.dumps({"volumes": volumes})
+
+    monkeypatch.setattr(nodepages, "read", page)
+    if is_adopted:
+        steer(f"volume adopt {volume} --node node-2 --claim second")
+    with pytest.raises(SystemExit, match="1"):
+        steer("volume move data --to node-2")
+    output = capsys.readouterr().err
+    assert ("node-2 has newer data" if is_adopted else "may be the newest") in output
+    assert f"`steer backup restore --claim {namespace}/data --into data-node-2 --to node-2`" in output
+
+
+def test_giving_up_a_restore_as_advised_frees_the_claims_name(steer, cluster, namespace, monkeypatch):
+    orphan = {"path": "/v/pvc-1", "claim": f"{namespace}/data", "capacity": "1Gi", "volumeMode": "Filesystem"}
+    monkeypatch.setattr(nodepages, "read", AsyncMock(return_value=(200, json.dumps({"volumes": [orphan]}))))
+    metadata = {"name": "data", "annotations": {RESTORING: "b1"}}
+    cluster.client.create(claim(volumeName="pvc-new") | {"metadata": metadata}, namespace=namespace)
+    adopt = "volume adopt pvc-1 --node node-1"
+    steer(shlex.join(advised(steer(adopt, 1), "steersman_common.volumedata: steer delete pvc {}")))
+    assert f"adopted by claim {namespace}/data" in steer(adopt)

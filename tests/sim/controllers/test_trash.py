@@ -14,6 +14,7 @@ import pytest
 from control.controllers.storage import trash as controller
 from steersman import ApiError
 from steersman_cli.backup.catalog import Manifest
+from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.apps.package import claims as package_claims
@@ -24,7 +25,7 @@ from steersman_common import localvolumes as local
 from steersman_common import volumelisting
 from steersman_common.localvolumes import ADOPTED
 from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
-from steersman_common.volumedata import data_id, volume_state
+from steersman_common.volumedata import RESTORING, data_id, volume_state
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
@@ -239,6 +240,54 @@ async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_o
     assert (await phases(world), listings.call_count) == ([], 1)
     await finish(world, package_claims.restore_claims(world.client, revision, manifests, ignore_missing=True))
     assert [each["spec"]["volumeName"] for each in await world.client.list(CLAIMS, "shop")] == [original]
+
+
+async def test_the_trash_is_in_the_order_of_deletion_whatever_the_clock_says(world: Any) -> None:
+    first = await bound_volume(world)
+    world.clock._now += dt.timedelta(hours=1)
+    await delete(world)
+    world.clock._now -= dt.timedelta(hours=1)
+    second = await provision(world)
+    await delete(world)
+    assert [volume.name for volume in await listing.list_trash(world.client)] == [first, second]
+
+
+async def await_backup(world: Any) -> None:
+    """Create the claim shop/data as a restore of the backup b1 does."""
+    metadata = {"name": "data", "namespace": "shop", "annotations": {RESTORING: "b1"}}
+    await world.client.create(claim(volumeName="pvc-new") | {"metadata": metadata})
+    await world.fixpoint()
+
+
+async def test_a_claim_that_waits_for_a_backup_is_not_told_that_its_volume_expired(world: Any) -> None:
+    await world.apply(namespace("shop"))
+    await await_backup(world)
+    assert not [event for event in await world.client.list("events", "shop") if "expired" in event["message"]]
+
+
+@pytest.mark.parametrize("command", ["restore", "adopt"])
+async def test_a_claim_that_waits_for_a_backup_is_explained_when_its_name_is_needed(world: Any, command: str) -> None:
+    await bound_volume(world)
+    await delete(world)
+    await await_backup(world)
+    (trashed,) = await listing.list_trash(world.client)
+    orphan = volumelisting.Volume("pvc-1", volumelisting.ORPHANED, "n1", "/v/pvc-1")
+    function, volume = (trash.restore, trashed) if command == "restore" else (recovery.adopt, orphan)
+    with pytest.raises(VolumeError, match=r"waits for its data from backup b1.*steer delete pvc data -n shop"):
+        await function(world.client, volume, "shop", "data")
+
+
+async def test_a_failed_restore_says_that_it_leaves_a_pending_claim(world: Any, monkeypatch: Any) -> None:
+    await world.apply(namespace("shop"))
+    await await_backup(world)
+    monkeypatch.setattr(VolumeRestorer, "_create_volume", AsyncMock(side_effect=VolumeError("not mounted")))
+    warnings: list[str] = []
+    backup = Mock(document_of=lambda _: {"spec": {"volumeMode": "Filesystem"}})
+    with pytest.raises(VolumeError, match="not mounted"):
+        await VolumeRestorer(world.client, backup, Mock(warn=warnings.append)).into_claim(Mock(), "shop", "data")
+    (warning,) = warnings
+    assert "the claim shop/data stays Pending" in warning
+    assert "steer delete pvc data -n shop" in warning
 
 
 async def test_a_restore_may_begin_or_be_abandoned_at_any_step(world: Any) -> None:

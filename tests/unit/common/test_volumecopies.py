@@ -50,3 +50,10 @@ def test_the_newest_of_several_copies_comes_first():
 def test_a_copy_is_named_unless_the_backup_contains_it(versions, is_named):
     saved = replace(LIVE, status=BACKED_UP, node="", lineage=Lineage(versions))
     assert bool(copies_of(Listing([ORPHAN], {}), saved).worth_keeping) == is_named
+
+
+def test_a_copy_that_its_node_cannot_confirm_comes_last():
+    unconfirmed = replace(ORPHAN, node="n3", status="Released", presence=Presence.UNKNOWN)
+    copies = copies_of(Listing([unconfirmed, ORPHAN], {"n3": "it is off"}), LIVE)
+    assert [copy.volume for copy in copies.others] == [ORPHAN, unconfirmed]
+    assert "n3 cannot confirm that copy: it is off" in copies.others[1].advice
