@@ -47,7 +47,8 @@ class LocalSocket:
 
 def nonblocking_socket() -> socket.socket:
     """Return a new Unix socket. Connect it directly, because uvloop cannot connect to abstract sockets."""
-    assert sys.platform != "win32"
+    if sys.platform == "win32":
+        raise OSError("Windows has no Unix sockets")
     new = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     new.setblocking(False)
     return new

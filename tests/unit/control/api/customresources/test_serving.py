@@ -84,7 +84,7 @@ async def test_unknown_fields_are_refused_warned_of_or_pruned_and_defaults_fille
         ({"ports": [{"port": 1}]}, "spec.ports[0].name: Required value"),
         ({"ports": [{"name": "a"}, {"name": "a"}]}, 'spec.ports[1]: Duplicate value: {"name":"a"}'),
         ({"ports": [{"name": "a", "port": True}]}, 'must be of type integer,string: "boolean"'),
-        ({"replicas": 5, "maxReplicas": 3}, 'spec: Invalid value: too many replicas'),
+        ({"replicas": 5, "maxReplicas": 3}, "spec: Invalid value: too many replicas"),
     ],
 )
 async def test_wrong_values_are_refused_in_kubernetes_words(
