@@ -117,7 +117,7 @@ _SUITES = (
     Suite("postgres", "examples/postgres when its primary loses power", duration="<6 min"),
     Suite("certificates", "ACME with pebble, and CA rotation under load", duration="<11 min"),
     Suite("dashboard", "The dashboard in a browser, with axe-core", duration="<13 min"),
-    Suite("monitoring", "Alerts and dashboards: healthy, with a dead node, and without quorum"),
+    Suite("monitoring", "Alerts and dashboards: healthy, with a dead node, and without quorum", duration="<8 min"),
     Suite(
         "monitoring-faults",
         "Alerts and dashboards during every fault",
@@ -125,7 +125,7 @@ _SUITES = (
         {"MONITORING_FAULTS": "all"},
         needs=("root", "prometheus3"),
     ),
-    Suite("public-dashboards", "The queries of dotdc's and kubernetes-mixin's dashboards"),
+    Suite("public-dashboards", "The queries of dotdc's and kubernetes-mixin's dashboards", duration="<4 min"),
     Suite("ipv6", "IPv6 and dual stack in namespaces, labs and playbooks", duration="<33 min"),
     # Other programs.
     Suite(

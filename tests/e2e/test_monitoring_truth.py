@@ -100,7 +100,7 @@ def test_no_number_shows_a_problem(cluster: Monitored) -> None:
 
 
 def test_every_number_is_what_the_api_or_the_client_reports(cluster: Monitored) -> None:
-    for name in cluster.dashboards.documents:
+    for name in sorted(cluster.dashboards.documents.keys() - {"workload"}):  # the next test selects a workload
         soon(lambda name=name: assert_true_numbers(cluster, name, Facts(cluster)), f"the numbers of {name} are true")
 
 
@@ -164,11 +164,11 @@ def test_a_fault_is_reported_with_its_cause_first_until_it_is_repaired(
             assert delay_s <= fault.within_s
             soon(lambda: assert_one_page(cluster, fault, culprit), "the alerts are one page with the cause first")
             assert cluster.dashboards.alarms()
-            if fault.has_api:
+            if fault.survivors is None:
                 assert_the_home_dashboard_is_true(cluster)
                 assert_the_command_works(cluster, fault)
             else:
-                assert_the_dashboards_show_lost_quorum(cluster)
+                assert_the_dashboards_show_lost_quorum(cluster, fault.survivors)
         cluster.wait_until_quiet()
 
 
@@ -198,11 +198,13 @@ def assert_the_home_dashboard_is_true(cluster: Monitored) -> None:
     soon(lambda: assert_true_list_of_pods(cluster), "the table lists the pods that are not ready")
 
 
-def assert_the_dashboards_show_lost_quorum(cluster: Monitored) -> None:
+def assert_the_dashboards_show_lost_quorum(cluster: Monitored, survivors: int) -> None:
     numbers = cluster.dashboards.numbers("control-plane")
-    assert (numbers["Leaders"].value, numbers["Members down"].value) == (0, 2)
+    assert not numbers["Leaders"].value
+    assert numbers["Members down"].value == len(cluster.lab.members) - survivors
+    assert survivors or "green" not in {number.color for number in numbers.values()}
     assert {numbers[title].color for title in ("Leaders", "Members reachable", "Members down")} == {"red"}
-    assert cluster.dashboards.numbers(HOME)["Pods ready"].value is None, "the survivor's objects may be out of date"
+    assert cluster.dashboards.numbers(HOME)["Pods ready"].value is None, "without a leader, nobody knows"
 
 
 def assert_the_command_works(cluster: Monitored, fault: Fault) -> None:

@@ -57,8 +57,9 @@ class Monitored:
         """Wait until no alert is pending or firing, and the home dashboard shows no problem."""
 
         def is_quiet() -> bool:
-            assert self.prometheus.alerts() == []
-            assert self.dashboards.alarms() == {}
+            alerts, alarms = self.prometheus.alerts(), self.dashboards.alarms()
+            assert not alerts, alerts
+            assert not alarms, alarms
             return True
 
         eventually(is_quiet, "the alerts and the home dashboard show a healthy cluster", every=3)

@@ -42,6 +42,7 @@ class Facts:
             "Next certificate expiry": lambda: approx(self._certificate_expiry() - time.time(), abs=SCRAPE_AGE_S),
             "Nodes ready": lambda: len(self._ready_nodes()),
             "Nodes not ready": lambda: len(self._lab.nodes) - len(self._ready_nodes()),
+            "Pods desired": self._desired_pods,
             "Pods ready": lambda: sum(pod.ready for pod in self.active_pods()),
             "Pods not ready": lambda: sum(not pod.ready for pod in self.active_pods()),
             "Containers restarted": self._restarted_containers,
@@ -94,6 +95,10 @@ class Facts:
     def _restarted_containers(self) -> int:
         statuses = [status for pod in self.active_pods() for status in pod.status.container_statuses]
         return sum(status.restart_count > 0 for status in statuses)
+
+    def _desired_pods(self) -> int:
+        stateful_sets = self._client.list("statefulsets", self._namespace)
+        return sum(stateful_set["spec"]["replicas"] for stateful_set in stateful_sets)
 
     def _unbound_claims(self) -> int:
         return sum(claim["status"]["phase"] != "Bound" for claim in self._client.list("pvc", self._namespace))

@@ -25,6 +25,7 @@ class Fault:
         cause: yields the start of the alert's label `object`.
         within_s: the time to the alert that the manual states.
         symptoms: the other alerts that may be pending or firing.
+        survivors: for a fault that stops the API, the number of members that still run.
         prepare: surrounds the test. The cluster is healthy again before the fault begins.
     """
 
@@ -33,7 +34,7 @@ class Fault:
     alert: str
     within_s: int
     symptoms: tuple[str, ...] = ()
-    has_api: bool = True
+    survivors: int | None = None
     prepare: Callable[[Monitored], AbstractContextManager[object]] = lambda _: ExitStack()
 
 
@@ -65,6 +66,12 @@ def lost_quorum(cluster: Monitored) -> Iterator[str]:
 
 
 @contextmanager
+def dead_control_plane(cluster: Monitored) -> Iterator[str]:
+    with _powered_off(cluster, *cluster.lab.members):
+        yield "cluster"
+
+
+@contextmanager
 def broken_deployment(cluster: Monitored, script: str) -> Iterator[str]:
     """It has more pods than may have an alert."""
     cluster.lab.apply(applications.workload("broken", 5, script), namespace=BLOG)
@@ -83,9 +90,19 @@ def full_claim(cluster: Monitored) -> Iterator[str]:
         cluster.lab.in_pod(BLOG, "db-0", "rm /data/filler")
 
 
-def small_disk(cluster: Monitored) -> AbstractContextManager[object]:
+@contextmanager
+def small_disk(cluster: Monitored) -> Iterator[None]:
+    """Moving the node's data restarts it twice, faster than Prometheus notices."""
     topology = cluster.lab.topology
-    return faults.small_disk(topology, topology.host(cluster.spare_node), SMALL_DISK_BYTES)
+    with faults.small_disk(topology, topology.host(cluster.spare_node), SMALL_DISK_BYTES):
+        _wait_for_restart(cluster)
+        yield
+    _wait_for_restart(cluster)
+
+
+def _wait_for_restart(cluster: Monitored) -> None:
+    eventually(lambda: cluster.traffic.failed_share(10) > 0, "the client notices the restart", every=1)
+    eventually(lambda: cluster.traffic.failed_share(10) == 0, "the node serves requests again", every=1)
 
 
 @contextmanager
@@ -125,9 +142,9 @@ def failed_backup(cluster: Monitored) -> Iterator[str]:
 
 SAMPLE = (
     Fault("dead node", dead_node, "KubeNodeNotReady", 120, ("SteersmanRouteFailing",)),
-    Fault("lost quorum", lost_quorum, "SteersmanNoLeader", 90, has_api=False),
+    Fault("lost quorum", lost_quorum, "SteersmanNoLeader", 90, survivors=1),
 )
-# The two faults that cause elections are far apart, because four elections in 15 minutes have an alert of their own.
+# The faults that cause elections are far apart, because four elections in 15 minutes have an alert of their own.
 ALL = (
     *SAMPLE,
     Fault("crash loop", partial(broken_deployment, script="exit 1"), "KubePodCrashLooping", 420, WORKLOAD_SYMPTOMS),
@@ -151,4 +168,5 @@ ALL = (
         prepare=small_disk,
     ),
     Fault("failed backup", failed_backup, "SteersmanScheduledBackupFailing", 660),
+    Fault("dead control plane", dead_control_plane, "SteersmanNoLeader", 90, survivors=0),
 )
