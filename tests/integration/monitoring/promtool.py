@@ -43,7 +43,7 @@ def check(
     directory: Path,
     *scenarios: Test,
     every: str = "30s",
-    files: Iterable[str] = ("recording.yml", "alerts.yml"),
+    files: Iterable[str | Path] = ("recording.yml", "alerts.yml"),
     program: str | Path = NEWEST,
 ) -> None:
     """Evaluate the rules at the interval `every`, and fail unless the scenarios are as expected."""

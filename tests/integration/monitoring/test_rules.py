@@ -28,7 +28,6 @@ MAIN = f'{POD},container="main"'
 HPA = 'namespace="shop",horizontalpodautoscaler="web"'
 COMMON_LABELS = "alertname, alertstate, severity, rank, object, command"
 LEADER = {'steersman_raft_is_leader{instance="a"}': "1x99"}
-WITHOUT_LEADER = ("SteersmanNoLeader", "SteersmanMembersNotScraped")
 RUNNING = {f"kube_pod_info{{{POD}}}": "1x99", f'kube_pod_status_phase{{{POD},phase="Running"}}': "1x99"}
 ROUTE = 'envoy_route="ingress/shop/web"'
 BACKEND = 'envoy_cluster_name="shop/web_80"'
@@ -441,18 +440,18 @@ def test_every_alert_has_the_labels_of_the_home_dashboard(rule: dict[str, Any]) 
     assert rule["labels"]["command"].startswith("steer ")
 
 
-def test_alerts_fire_when_they_should_and_only_then(tmp_path: Path) -> None:
-    scenarios = []
-    for rule in alerts():
-        name, case = rule["alert"], CASES[rule["alert"]]
-        query = f'count without ({COMMON_LABELS}) (ALERTS{{alertname="{name}",alertstate="firing"}})'
-        expectations = [expect(query, seconds(case.after), {f"{{{case.labels}}}": 1})]
-        if "for" in rule:
-            expectations.append(expect(query, seconds(minutes(rule["for"]) - 0.25), {}))
-        context = {} if name in WITHOUT_LEADER else LEADER
-        scenarios.append(scenario(context | case.firing, *expectations))
-        scenarios.append(scenario(context | case.quiet, expect(query, seconds(case.after + 1), {})))
-    check(tmp_path, *scenarios, program="promtool")
+@pytest.mark.parametrize("rule", alerts(), ids=lambda rule: rule["alert"])
+def test_an_alert_fires_when_it_should_and_only_then(tmp_path: Path, rule: dict[str, Any]) -> None:
+    case, query = CASES[rule["alert"]], f'count without ({COMMON_LABELS}) (ALERTS{{alertstate="firing"}})'
+    expectations = [expect(query, seconds(case.after), {f"{{{case.labels}}}": 1})]
+    if "for" in rule:
+        expectations.append(expect(query, seconds(minutes(rule["for"]) - 0.25), {}))
+    quiet = scenario(case.quiet, expect(query, seconds(case.after + 1), {}))
+    alone = tmp_path / "alert.yml"
+    alone.write_text(yaml.safe_dump({"groups": [{"name": "alert", "rules": [rule]}]}))
+    uses_recorded_series = ":" in rule["expr"]
+    files = ("recording.yml", alone) if uses_recorded_series else (alone,)
+    check(tmp_path, scenario(case.firing, *expectations), quiet, files=files, program="promtool")
 
 
 def seconds(after_minutes: float) -> str:
