@@ -26,7 +26,7 @@ def suggested_commands(output: str) -> list[str]:
     commands = []
     for line in output.splitlines():
         commands += re.findall(r"`steer ([^`]+)`", line)
-        commands += re.findall(r"(?:^ *|[:$] +)steer ([^`]+?)\.?$", line)
+        commands += re.findall(r"(?:^ *|[:$] +)steer ([^`]+?)(?:\.|\. [A-Z].*| \(\w+ ago\))?$", line)
     return [command for command in dict.fromkeys(commands) if not re.search(r"\b[A-Z]{2,}\b", command)]
 
 

@@ -169,17 +169,20 @@ class History:
         (self.directory / name).write_text(json.dumps(document))
         return self.directory / name
 
-    def execute(self, command: str, kill: int | str = 0) -> Result:
-        """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`."""
+    def execute(self, command: str, kill: int | str = 0, *, is_stuck: bool = False) -> Result:
+        """Run `steer`, and kill it before the write with this number or name. The caller must then call `judge`.
+
+        The user gives up early on a command that may be waiting for a lost node, which `is_stuck` announces.
+        """
         self.model.begin(f"steer {command}")
         words, clock = shlex.split(command), self.world.workstation_environment()
-        is_stuck = self.stranded() or not all(map(self.cluster.is_reachable, self.cluster.disks))
+        is_stuck = is_stuck or bool(self.stranded()) or not all(map(self.cluster.is_reachable, self.cluster.disks))
         result = run(
             words,
-            self.cluster.lab.environment | self.repository.environment | clock,
+            self.cluster.lab.environment | self.repository.environment | clock | {"COLUMNS": "2000"},
             target=f"kill #{kill}" if isinstance(kill, int) else f"kill at {kill}",
             prefix=["env", *(f"{name}={value}" for name, value in clock.items())] if clock else (),
-            limit_s=int(PATIENCE_S / 4 if is_stuck else 2 * PATIENCE_S),  # the user does not wait for a lost node
+            limit_s=int(PATIENCE_S / 4 if is_stuck else 2 * PATIENCE_S),
         )
         outcome = "killed" if result.status < 0 else "failed" if result.status else "succeeded"
         outcome = "abandoned" if result.status == -signal.SIGALRM else outcome

@@ -1,8 +1,8 @@
 """The model of a history, and the invariants that are checked after every step.
 
 1. No bytes disappear from the nodes' disks, even if a backup has them. The exceptions are a pod that overwrites them,
-   trash whose space a pod has taken, a message that named them and that the user confirmed, and a disk that fails. No
-   history runs for as long as the trash keeps a volume.
+   the end of their time in the trash, trash whose space a pod has taken, a message that named them and that the user
+   confirmed, a disk that fails, and an outdated copy that a move finds (`steps.volumes.give_up_leftovers`).
 2. After exit code 0, each claim in the command's scope has the requested bytes. After a failure or a kill, it has its
    old bytes or the requested bytes, or it keeps pods waiting.
 3. No other claim changes, and a new claim is empty. So nobody gets another claim's data.

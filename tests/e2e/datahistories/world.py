@@ -1,6 +1,6 @@
 """The ageing test's world, in which nodes also stay off, lose their disks and are replaced, and the state goes back.
 
-Each method returns when the control plane has noticed the change.
+`power_on`, `power_off`, `add_node` and `restore_state` return when the control plane has noticed the change.
 """
 
 from __future__ import annotations
@@ -56,8 +56,11 @@ class World(Events):
 
     # --- nodes and disks ---
 
+    def cut_power(self, host: str) -> None:
+        hosts.kill(self.topology, self.topology.host(host))
+
     def power_off(self, node: str) -> None:
-        hosts.kill(self.topology, self.topology.host(node))
+        self.cut_power(node)
         self.settle()
 
     def power_on(self, node: str) -> None:

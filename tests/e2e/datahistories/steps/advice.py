@@ -14,7 +14,7 @@ from tests.e2e.datahistories.steps import volumes
 from tests.e2e.raised import eventually
 from tests.support.patience import PATIENCE_S
 
-USAGE_ERROR = 2
+USAGE_ERROR = "for help and examples"
 REPLACES_DATA = re.compile(r"--overwrite|--replace|^delete |^undo ")
 
 
@@ -40,7 +40,7 @@ def follow(user: History, command: str) -> None:
     for key in working if command.startswith("volume move") else ():
         volumes.give_up_leftovers(user, key)
     result = user.execute(command)
-    model.require(result.status != USAGE_ERROR, "the suggested command is not valid")
+    model.require(USAGE_ERROR not in result.output, "the suggested command is not valid")
     free = {*model.seen.claims, *user.cluster.look().claims} - working
     model.judge(result.status, {}, free=None if REPLACES_DATA.search(command) else free)
     if command.startswith("backup"):

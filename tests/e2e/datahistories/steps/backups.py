@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from steersman_common.trash import TRASHED
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.history import History, action
-from tests.e2e.datahistories.steps import claims, volumes
+from tests.e2e.datahistories.steps import advice, claims, volumes
 
 
 def _saved_claims(user: History) -> set[str]:
@@ -151,6 +151,13 @@ def _restore_all(user: History, target: str) -> None:
 @action(0.5, urgent_if=_is_needed)
 def restore_namespace(user: History) -> None:
     _restore_all(user, user.namespace)
+
+
+@action(0.4, urgent_if=_can_be_rescued)
+def restore_everything(user: History) -> None:
+    """The last step in the recovery of a cluster. It uses the latest backup, and older ones for what that lacks."""
+    if user.repository.backups:
+        advice.follow(user, "backup restore --all" + " --overwrite" * user.chance(0.3))
 
 
 @action(0.4)

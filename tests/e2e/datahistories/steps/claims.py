@@ -6,9 +6,11 @@ import json
 
 from steersman import quantity
 from steersman.document import Document
-from steersman_common.trash import TRASHED
+from steersman_common.trash import ERASING, PERIOD, TRASHED
+from tests.e2e.datahistories.cluster import ORPHANED, VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, PLAIN, SHAPES, WAITING
 from tests.e2e.datahistories.history import History, action
+from tests.e2e.raised import eventually
 
 # The application's claims: a disk image, and a directory that may hold more than its size.
 CLASSES = {"db": ("local", "8Mi"), "files": ("local-path", "1Mi")}
@@ -126,6 +128,28 @@ def delete(user: History) -> None:
     if key := user.choose(user.model.seen.claims):
         user.cluster.stop(key)
         user.steer(f"delete {named(key)}", {key: GONE}, writes=2)
+
+
+@action(0.3)
+def expire(user: History) -> None:
+    """Delete a claim whose time in the trash is short."""
+    if not (key := user.choose(user.model.with_data())):
+        return
+    volume = user.model.seen.volumes[key]
+    if user.client.get(VOLUMES, volume.name)["spec"]["persistentVolumeReclaimPolicy"] == "Retain":
+        return
+    user.cluster.stop(key)
+    user.steer(f"annotate pv {volume.name} {PERIOD}=1s --overwrite")
+    user.model.give_up([volume])
+    user.steer(f"delete {named(key)}", {key: GONE})
+    eventually(
+        lambda: all(
+            copy[:2] != volume[:2] or copy.status in (ERASING, ORPHANED) for copy in user.cluster.look().copies
+        ),
+        "the volume expires",
+        every=0.5,
+    )
+    user.model.judge(0, {})
 
 
 @action(0.5)

@@ -102,7 +102,9 @@ def move(user: History) -> None:
     if key := user.choose(_twins(user) if _twins(user) and user.chance(0.7) else user.model.with_data()):
         if is_stopped := user.chance(0.9):
             user.cluster.stop(key)
-        may_fail = not is_stopped or not user.is_calm() or key in _twins(user) or user.model.contents(key) == WAITING
+        volume, copies = user.model.seen.volumes[key], user.model.seen.copies
+        is_taken = any(copy.directory == volume.directory and copy.node != volume.node for copy in copies)
+        may_fail = not is_stopped or not user.is_calm() or is_taken or volume.contents == WAITING
         give_up_leftovers(user, key)
         result = user.steer(f"volume move {key}", {key: user.model.contents(key)}, writes=22)
         user.model.require(result.status <= 0 or may_fail, "an unused volume cannot be moved")
