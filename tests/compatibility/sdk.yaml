@@ -604,6 +604,7 @@ steersman.localvolumes.LAYOUT: value
 steersman.localvolumes.LOSS_ACCEPTED: value
 steersman.localvolumes.MOVED_FROM: value
 steersman.localvolumes.MOVING_TO: value
+steersman.localvolumes.NO_DISK: value
 steersman.localvolumes.PROBLEM: value
 steersman.localvolumes.PROBLEMS: value
 steersman.localvolumes.PROBLEM_MESSAGE: value
@@ -621,6 +622,7 @@ steersman.localvolumes.journal_name: (volume)
 steersman.localvolumes.missing_message: '(volume, path)'
 steersman.localvolumes.moving_message: (volume)
 steersman.localvolumes.name_on_node: (volume)
+steersman.localvolumes.no_disk_message: '(volume, reason)'
 steersman.localvolumes.node_gone_message: (volume)
 steersman.localvolumes.node_of: (volume)
 steersman.localvolumes.shared_class: ()
