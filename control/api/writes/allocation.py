@@ -48,11 +48,16 @@ Op = Put | Delete
 
 @dataclass(slots=True)
 class Allocation:
-    """The operations to commit with the owner, and the in-memory reservations to release afterwards."""
+    """The operations to commit with the owner, and the in-memory reservations to release afterwards.
+
+    `starts` says where the search for each free value begins. A write keeps it for all its plans, so that it chooses
+    the same values again, and validating webhooks are not asked about several.
+    """
 
     ops: list[Op] = field(default_factory=list)
     reserved: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    starts: dict[str, float] = field(default_factory=dict)
 
 
 NOTHING: Final = Allocation()  # for objects that allocate nothing
@@ -119,18 +124,22 @@ class Allocator:
         """Drop an allocation's in-memory reservations, once it is committed or abandoned."""
         self._reserved.difference_update(allocation.reserved)
 
-    async def on_create(self, resource: Resource, document: Document, *, dry_run: bool = False) -> Allocation:
+    async def on_create(
+        self, resource: Resource, document: Document, starts: dict[str, float], *, dry_run: bool = False
+    ) -> Allocation:
         """Allocate a new object's values, and fill them in.
 
         Raises ApiError Invalid if a requested value is unavailable.
         """
         if dry_run and resource.qualified == "nodes" and not document.get("spec", {}).get("podCIDR"):
             return NOTHING  # in Kubernetes, a controller assigns the pod CIDR later
-        return await self.on_update(resource, {}, document)
+        return await self.on_update(resource, {}, document, starts)
 
-    async def on_update(self, resource: Resource, old: Document, document: Document) -> Allocation:
+    async def on_update(
+        self, resource: Resource, old: Document, document: Document, starts: dict[str, float]
+    ) -> Allocation:
         """Allocate the values that an update adds, and free those that it removes."""
-        allocation = Allocation()
+        allocation = Allocation(starts=starts)
         try:
             if resource.qualified == "services":
                 await self._service(old, document, allocation)
@@ -181,7 +190,7 @@ class Allocator:
                 await self._reserve_requested_ip(key, document, allocation)
         addresses = ipfamilies.cluster_ips(spec)
         for family in spec["ipFamilies"][len(keys) :]:
-            key = await self._free_cluster_ip(document, family)
+            key = await self._free_cluster_ip(document, family, allocation)
             self._reserve(key, document, allocation)
             addresses.append(key.removeprefix(CLUSTER_IPS))
         spec["clusterIP"], spec["clusterIPs"] = addresses[0], addresses
@@ -212,12 +221,12 @@ class Allocator:
                 f"range. The range of valid IPs is {', '.join(map(str, ranges))}",
             )
 
-    async def _free_cluster_ip(self, document: Document, family: str) -> str:
+    async def _free_cluster_ip(self, document: Document, family: str, allocation: Allocation) -> str:
         ranges = self._service_ranges(family)
         for network in ranges:
             size = max(network.num_addresses - 2, 0)
             low = min(max(MIN_RESERVED, size // RESERVED_SHARE), MAX_RESERVED, size)
-            for number in _search_order(low, size, self._context.entropy.jitter()):
+            for number in _search_order(low, size, self._start(allocation, str(network))):
                 key = CLUSTER_IPS + str(network[1 + number])
                 if not await self._is_allocated(key):
                     return key
@@ -239,7 +248,7 @@ class Allocator:
                     continue
                 # In a new Service, the protocols of one port number share a node port.
                 group = [port] if old else [other for other in _ports(document) if other["port"] == port["port"]]
-                port["nodePort"] = await self._shared_node_port(group, document, path)
+                port["nodePort"] = await self._shared_node_port(group, document, path, allocation)
             key = f"{NODE_PORTS}{protocol}-{port['nodePort']}"
             if key in before or key in allocation.reserved:
                 continue
@@ -264,7 +273,7 @@ class Allocator:
         """Allocate the port at which every node reports to load balancers whether it has endpoints."""
         path = "spec.healthCheckNodePort"
         if not spec.get("healthCheckNodePort"):
-            spec["healthCheckNodePort"] = await self._free_node_port(["TCP"], document, path)
+            spec["healthCheckNodePort"] = await self._free_node_port(["TCP"], document, path, allocation)
         port = spec["healthCheckNodePort"]
         key = f"{NODE_PORTS}TCP-{port}"
         if key in before:
@@ -274,20 +283,27 @@ class Allocator:
             raise _invalid_field(document, path, f"Invalid value: {port}: {problem}")
         self._reserve(key, document, allocation)
 
-    async def _shared_node_port(self, ports: list[Document], document: Document, path: str) -> int:
+    async def _shared_node_port(
+        self, ports: list[Document], document: Document, path: str, allocation: Allocation
+    ) -> int:
         """Return the node port that one of `ports` already has, or else one that is free for all their protocols."""
         for port in ports:
             if port.get("nodePort"):
                 return int(port["nodePort"])
-        return await self._free_node_port([port.get("protocol", "TCP") for port in ports], document, path)
+        return await self._free_node_port([port.get("protocol", "TCP") for port in ports], document, path, allocation)
 
-    async def _free_node_port(self, protocols: list[str], document: Document, path: str) -> int:
-        for number in _search_order(RESERVED_PORTS, len(NODE_PORT_RANGE), self._context.entropy.jitter()):
+    async def _free_node_port(self, protocols: list[str], document: Document, path: str, allocation: Allocation) -> int:
+        for number in _search_order(RESERVED_PORTS, len(NODE_PORT_RANGE), self._start(allocation, path)):
             port = NODE_PORT_RANGE[number]
             taken = [await self._is_allocated(f"{NODE_PORTS}{protocol}-{port}") for protocol in protocols]
             if not any(taken):
                 return port
         raise _invalid_field(document, path, "all node ports are allocated: delete a Service")
+
+    def _start(self, allocation: Allocation, search: str) -> float:
+        if search not in allocation.starts:
+            allocation.starts[search] = self._context.entropy.jitter()
+        return allocation.starts[search]
 
     # Nodes
 

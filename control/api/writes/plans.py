@@ -69,6 +69,7 @@ class Change(Write):
         self._restores = restorations.is_restoration(options, caller)
         self._quota = QuotaAccounting(context)
         self._webhook_responses: dict[bytes, Any] = {}  # webhook responses, reused if the write is planned again
+        self._search_starts: dict[str, float] = {}  # see `Allocation`
 
     # --- creating and updating ---
 
@@ -125,7 +126,7 @@ class Change(Write):
         existing = await context.store.get(key)
         allocation = NOTHING
         if allocates and existing is None:
-            allocation = await self._allocator.on_create(resource, document, dry_run=self._dry_run)
+            allocation = await self._allocator.on_create(resource, document, self._search_starts, dry_run=self._dry_run)
         try:
             if webhooks is not None:
                 await webhooks.validate(request, view, self._webhook_responses)
@@ -211,7 +212,9 @@ class Change(Write):
             document["metadata"].pop("managedFields", None)
         _validate(request, view)
         allocates = not subresource and resource.qualified in ALLOCATING_RESOURCES
-        allocation = await self._allocator.on_update(resource, old, document) if allocates else NOTHING
+        allocation = (
+            await self._allocator.on_update(resource, old, document, self._search_starts) if allocates else NOTHING
+        )
         warnings += allocation.warnings
         try:
             if webhooks is not None:

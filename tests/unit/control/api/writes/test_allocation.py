@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 
-from control.api.writes.allocation import CLUSTER_IPS, NODE_CIDRS, NODE_PORTS
+from control.api.writes.allocation import CLUSTER_IPS, NODE_CIDRS, NODE_PORTS, Allocator
+from control.api.writes.manifests import Create
 from steersman import ApiError
+from steersman.v1 import objects_pb2 as pb
 from tests.unit.control.api.conftest import node, with_network
 
 
@@ -230,3 +233,12 @@ async def test_a_headless_service_that_gains_a_selector_needs_the_families_of_th
     with pytest.raises(ApiError) as refused:
         await api.client.patch("services", "h", {"spec": {"selector": {"app": "web"}}}, "default", format="merge")
     assert [cause.field for cause in refused.value.causes] == ["spec.ipFamilyPolicy", "spec.ipFamilies[1]"]
+
+
+async def test_a_write_that_is_planned_again_chooses_the_same_address_and_port(api):
+    body = json.dumps(service("a", type="NodePort")).encode()
+    write = Create(api.context, Allocator(api.context), body, "default", pb.WriteOptions(), api.admin, None)
+    first = await write.plan()
+    first.release()
+    second = await write.plan()
+    assert [op.key for op in second.ops] == [op.key for op in first.ops]
