@@ -55,13 +55,11 @@ def _default_job(document: Document) -> None:
         spec["completions"] = 1
     spec.setdefault("parallelism", 1)
     spec.setdefault("backoffLimit", UNLIMITED_BACKOFF if "backoffLimitPerIndex" in spec else DEFAULT_BACKOFF_LIMIT)
-    if not spec.get("completionMode"):
-        spec["completionMode"] = "NonIndexed"
+    spec.setdefault("completionMode", "NonIndexed")
     spec.setdefault("suspend", False)
     spec.setdefault("manualSelector", False)
     policy = spec.get("podFailurePolicy")
-    if not spec.get("podReplacementPolicy"):
-        spec["podReplacementPolicy"] = "Failed" if policy is not None else "TerminatingOrFailed"
+    spec.setdefault("podReplacementPolicy", "Failed" if policy is not None else "TerminatingOrFailed")
     default_nested_fields(spec)
     _inherit_template_labels(document)
 
@@ -189,7 +187,7 @@ def validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> 
         with errors.stricter():
             errors.required(f"{path}.managedBy")
     mode, indexed = spec.get("completionMode", "NonIndexed"), spec.get("completionMode") == "Indexed"
-    errors.one_of(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))
+    _validate_choice(mode, ("NonIndexed", "Indexed"), f"{path}.completionMode", errors)
     if indexed:
         if "completions" not in spec:
             errors.required(f"{path}.completions", "when completion mode is Indexed")
@@ -227,6 +225,14 @@ def validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> 
         )
 
 
+def _validate_choice(value: str, supported: tuple[str, ...], path: str, errors: ErrorList) -> None:
+    if value:
+        errors.one_of(path, value, supported)
+    else:
+        with errors.stricter():
+            errors.unsupported(path, value, supported)
+
+
 def _validate_index_limits(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Apply the limits that keep the lists of indexes in the status small enough to store."""
     with errors.stricter():
@@ -244,7 +250,7 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
     replacement, failure = spec.get("podReplacementPolicy"), spec.get("podFailurePolicy")
     if replacement is not None:
         supported = ("Failed",) if failure is not None else ("Failed", "TerminatingOrFailed")
-        errors.one_of(f"{path}.podReplacementPolicy", replacement, supported)
+        _validate_choice(replacement, supported, f"{path}.podReplacementPolicy", errors)
     if failure is not None:
         rules, rules_path = failure.get("rules", ()), f"{path}.podFailurePolicy.rules"
         errors.max_items(rules_path, rules, RULES_MAX)

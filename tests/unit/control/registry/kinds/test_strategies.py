@@ -91,6 +91,8 @@ INVALID = [
     (with_spec(SERVICE, ipFamilyPolicy=""), "spec.ipFamilyPolicy"),
     (with_spec(AUTOSCALER, scaleTargetRef={"apiVersion": "/v1"}), "spec.scaleTargetRef.apiVersion"),
     (with_spec(JOB, managedBy=""), "spec.managedBy"),
+    (with_spec(JOB, completionMode=""), "spec.completionMode"),
+    (with_spec(JOB, podReplacementPolicy=""), "spec.podReplacementPolicy"),
     (
         with_spec(JOB, completionMode="Indexed", completions=1, successPolicy={"rules": [{"succeededCount": 2}]}),
         "spec.successPolicy.rules[0].succeededCount",
