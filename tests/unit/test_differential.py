@@ -143,3 +143,11 @@ def test_two_refusals_must_name_a_common_field(fields: str, is_accepted: bool) -
     refusal = {"code": 422, "causes": "spec.replicas spec.selector", "message": "a is invalid: b"}
     differences = compare([Step("merge", DEPLOYMENT)], refusal, refusal | {"causes": fields})
     assert [bool(difference.accepted_as) for difference in differences] == [is_accepted]
+
+
+@pytest.mark.parametrize(("repeated", "refused", "is_accepted"), [(2.0, 2, True), (2, 2.0, False)])
+def test_a_repetition_is_judged_by_the_repeated_write(repeated: float, refused: float, is_accepted: bool) -> None:
+    path = "/apis/$ID.example.test/v1/namespaces/$NS/things/a"
+    steps = [*(Step("merge", path, {"spec": {"a": value}}) for value in (repeated, refused)), Step("again")]
+    differences = compare(steps, {"noop": "writes"}, {"noop": "no-op", "repeated": accepted.describe(steps[0])})
+    assert [bool(difference.accepted_as) for difference in differences] == [is_accepted]

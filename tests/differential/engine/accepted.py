@@ -46,8 +46,8 @@ class Entry(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
             and re.fullmatch(self.steersman, json.dumps(difference.steersman))
             and (not self.overlap or set(difference.kubernetes.split()) & set(difference.steersman.split()))
             and re.search(self.message, difference.message, re.DOTALL)
-            and re.search(self.request, _describe(_last_request(steps)))
-            and (not self.history or re.search(self.history, " ".join(map(_describe, steps))))
+            and re.search(self.request, difference.repeated or describe(_last_request(steps)))
+            and (not self.history or re.search(self.history, " ".join(map(describe, steps))))
         )
 
 
@@ -75,5 +75,5 @@ def _last_request(steps: list[Step]) -> Step:
     return next(step for step in reversed(steps) if step.verb not in ("settle", "again", "wait"))
 
 
-def _describe(step: Step) -> str:
+def describe(step: Step) -> str:
     return f"{step.verb} {step.path} {json.dumps(step.query)} {json.dumps(step.body)}"

@@ -28,6 +28,7 @@ class Difference:
         field: the path in the observation.
         message: the errors or warnings of both clusters.
         accepted_as: the name of its entry in accepted.toml, if it has one.
+        repeated: the write that an `again` step has repeated. Refused writes and reads may have followed it.
     """
 
     step: int
@@ -38,6 +39,7 @@ class Difference:
     steersman: Json
     message: str = ""
     accepted_as: str = ""
+    repeated: str = ""
 
     @property
     def is_server_error(self) -> bool:
@@ -71,10 +73,13 @@ def compare(steps: list[Step], kubernetes: Json, steersman: Json) -> list[Differ
     if kubernetes.get("code") != steersman.get("code"):
         values = [(".code", kubernetes.get("code"), steersman.get("code"))]
     else:
-        values = [value for value in differing_values(kubernetes, steersman) if value[0] != ".message"]
+        values = [
+            value for value in differing_values(kubernetes, steersman) if value[0] not in (".message", ".repeated")
+        ]
     differences = []
     for field, theirs, ours in values:
         difference = Difference(len(steps) - 1, steps[-1].verb, _resource(steps), field, theirs, ours, message)
+        difference = replace(difference, repeated=steersman.get("repeated", ""))
         differences.append(replace(difference, accepted_as=accepted.find(difference, steps)))
     differences = [
         replace(difference, accepted_as=difference.accepted_as or accepted.find_cause(difference, differences))

@@ -7,6 +7,7 @@ import re
 import time
 
 from tests.differential.engine import kubelet, programs, snapshots
+from tests.differential.engine.accepted import describe
 from tests.differential.engine.client import MERGE_PATCH, STRATEGIC_PATCH, Cluster, Response
 from tests.differential.engine.documents import Json, edited
 from tests.differential.engine.observations import POLICY_IS_ACTIVE, Observer
@@ -56,6 +57,8 @@ class Session:
                 response, observation = programs.run(self.cluster, self.namespace, **self._expand(step.body))
             case "again":
                 observation = self._repeat_last_write()
+                if self._last_write is not None:
+                    observation["repeated"] = describe(self._last_write)
             case "pods":
                 kubelet.change_pods(self.cluster, self.namespace, **step.body)
             case "settle":
