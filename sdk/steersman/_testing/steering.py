@@ -48,9 +48,8 @@ class Steering:
         @property
         def client(self) -> Client: ...
 
-    def _call(self, name: str, /, **arguments: Any) -> Any:
-        """Call a function of the cluster's process. Raises ApiError, NotSimulatedError."""
-        raise NotImplementedError
+        def _call(self, name: str, /, **arguments: Any) -> Any:
+            """Call a function of the cluster's process. Raises ApiError, NotSimulatedError."""
 
     def simulate_pods(
         self,
