@@ -124,6 +124,7 @@ _SUITES = (
         ("tests/e2e/test_monitoring_truth.py",),
         {"MONITORING_FAULTS": "all"},
         needs=("root", "prometheus3"),
+        duration="<42 min",
     ),
     Suite("public-dashboards", "The queries of dotdc's and kubernetes-mixin's dashboards", duration="<4 min"),
     Suite("ipv6", "IPv6 and dual stack in namespaces, labs and playbooks", duration="<33 min"),
