@@ -85,7 +85,7 @@ def run(options: argparse.Namespace, selected: Sequence[Spec], entries: dict[str
             say(f"running {len(remaining)} specs, {sum(spec.is_serial for spec in remaining)} of them alone")
             run_specs(
                 remaining,
-                lambda spec: ginkgo.command(programs, spec, lab.namespace, lab.kubeconfig),
+                lambda batch: ginkgo.command(programs, batch, lab.namespace, lab.kubeconfig),
                 on_end,
                 programs=programs,
                 logs=DIRECTORY / "logs",

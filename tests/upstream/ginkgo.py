@@ -12,6 +12,8 @@ import os
 import re
 import subprocess
 import tempfile
+from collections import Counter
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -24,13 +26,15 @@ OPTIONS: Final = (
     "--provider=skeleton",
     "--ginkgo.no-color",
     "--ginkgo.silence-skips",
-    "--ginkgo.timeout=1h",
+    "--ginkgo.timeout=3h",
     "--node-schedulable-timeout=5m",
     "--minStartupPods=-1",  # do not wait for the pods that other specs have in kube-system
     "--disable-log-dump",
 )
-COUNTS: Final = re.compile(r"(\d+) Passed \| (\d+) Failed \|")
-SELECTED: Final = re.compile(r"^Will run [1-9]\d* of ", re.MULTILINE)
+SECTION_END: Final = re.compile(r"^-{30}\n", re.MULTILINE)
+PASSED: Final = re.compile(r"^• \[[\d.]+ seconds\]$", re.MULTILINE)
+FAILED: Final = re.compile(r"^• \[[A-Z]+!?\]", re.MULTILINE)
+SKIPPED: Final = re.compile(r"^  \[SKIPPED\] in ", re.MULTILINE)
 SET_UP_FAILED: Final = "A BeforeSuite node failed"
 FAILURE_LINES: Final = 25
 
@@ -40,20 +44,20 @@ def environment(programs: Path, home: Path) -> dict[str, str]:
     return {"PATH": f"{programs}:/usr/bin:/bin", "HOME": str(home), "TMPDIR": str(home), "GOGC": "400"}
 
 
-def focus(spec: Spec) -> str:
-    """Return a regular expression for Go that matches only this spec's name."""
-    escaped = re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", spec.name)
-    return rf"^{SUITE}\s+{escaped}\s*$"
+def focus(specs: Sequence[Spec]) -> str:
+    """Return a regular expression for Go that matches only the names of these specs."""
+    names = "|".join(re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", spec.name) for spec in specs)
+    return rf"^{SUITE}\s+(?:{names})\s*$"
 
 
-def command(programs: Path, spec: Spec, namespace: str, kubeconfig: Path) -> list[str]:
-    """Return the command that runs one spec. It fails before `e2e.test` starts unless the network namespace exists."""
+def command(programs: Path, specs: Sequence[Spec], namespace: str, kubeconfig: Path) -> list[str]:
+    """Return the command that runs these specs. It fails before `e2e.test` starts unless the network namespace exists."""
     return [
         *ENDS_WITH_PARENT,
         *("nsenter", f"--net=/run/netns/{namespace}", "--"),
         str(programs / "e2e.test"),
         f"--kubeconfig={kubeconfig}",
-        f"--ginkgo.focus={focus(spec)}",
+        f"--ginkgo.focus={focus(specs)}",
         "--ginkgo.v",
         *OPTIONS,
     ]
@@ -79,29 +83,40 @@ def list_specs(programs: Path) -> list[Spec]:
 def specs_in(report: str) -> list[Spec]:
     """Return the specs in Ginkgo's JSON report. Specs with the same name run together, so they count as one."""
     is_serial: dict[str, bool] = {}
+    runs: Counter[str] = Counter()
     for entry in json.loads(report)[0]["SpecReports"]:
         if entry["LeafNodeType"] != "It" or entry["State"] == "pending":
             continue
         texts = [*(entry["ContainerHierarchyTexts"] or ()), entry["LeafNodeText"]]
         name = " ".join(filter(None, texts)).strip()
         is_serial[name] = is_serial.get(name) or entry.get("IsSerial") or "[Serial]" in name
-    return [Spec(name, is_serial[name]) for name in sorted(is_serial)]
+        runs[name] += 1
+    return [Spec(name, is_serial[name], runs[name]) for name in sorted(is_serial)]
 
 
-def outcome(code: int, output: str) -> Outcome:
-    """Return how a spec ended. A crash is a failure, and so is a focus that matched nothing."""
-    counts = COUNTS.findall(output)
-    if code or not counts or not SELECTED.search(output):
+def ended(specs: Sequence[Spec], output: str) -> dict[Spec, list[str]]:
+    """Return the specs that have ended so far, in that order, with one section of the output for each of their runs."""
+    sections: dict[Spec, list[str]] = {}
+    for section in SECTION_END.split(output)[:-1]:
+        title = section.partition("\n")[0].strip()  # the name, and then a list of labels
+        named = [
+            spec for spec in specs if title == spec.name or title.startswith((f"{spec.name} [", f"{spec.name}  ["))
+        ]
+        if named:
+            spec = max(named, key=lambda spec: len(spec.name))
+            sections[spec] = [*sections.pop(spec, ()), section]
+    return {spec: found for spec, found in sections.items() if len(found) >= spec.runs}
+
+
+def outcome(sections: Sequence[str]) -> Outcome:
+    """Return how a spec ended. It has failed unless each of its runs says that it passed or skipped itself."""
+    if any(FAILED.search(section) or not (PASSED.search(section) or SKIPPED.search(section)) for section in sections):
         return Outcome.FAILED
-    passed, failed = map(int, counts[-1])
-    if failed:
-        return Outcome.FAILED
-    return Outcome.PASSED if passed else Outcome.SKIPPED
+    return Outcome.PASSED if any(PASSED.search(section) for section in sections) else Outcome.SKIPPED
 
 
 def failure(output: str) -> str:
     """Return Ginkgo's description of a failure, or the end of the output if there is none."""
-    description = re.search(r"^• \[[A-Z]+!?\].*?(?=^-{30}$)", output, re.MULTILINE | re.DOTALL)
-    if description:
-        return "\n".join(description[0].splitlines()[:FAILURE_LINES])
+    if description := FAILED.search(output):
+        return "\n".join(output[description.start() :].splitlines()[:FAILURE_LINES])
     return "\n".join(output.splitlines()[-FAILURE_LINES:])

@@ -1,4 +1,4 @@
-"""Runs each spec in a process of its own, which gives it its own log and lets a run stop after any spec."""
+"""Runs batches of specs in processes of their own, and reports each spec with its part of the output when it ends."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 
 from tests.upstream import ginkgo
 from tests.upstream.expected import Outcome
-from tests.upstream.specs import Spec, next_spec
+from tests.upstream.specs import Spec, next_batch
 
-POLL_S: Final = 0.2
+POLL_S: Final = 0.5
 
 
 class BrokenClusterError(Exception):
@@ -28,11 +28,15 @@ class Ended(NamedTuple):
 
 
 class _Process:
-    def __init__(self, command: Sequence[str], programs: Path, log: Path) -> None:
-        self.log = log
-        self.began = time.monotonic()
+    def __init__(self, batch: Sequence[Spec], command: Sequence[str], programs: Path, logs: Path) -> None:
+        self.batch = batch
+        self._unreported = list(batch)
+        self._logs = logs
+        self._log = logs / f"process-{batch[0].id}.log"
+        self._size = 0
+        self._began = time.monotonic()
         self._home = tempfile.TemporaryDirectory(prefix="e2e-")
-        with log.open("wb") as output:
+        with self._log.open("wb") as output:
             self.child = subprocess.Popen(
                 command,
                 stdin=subprocess.DEVNULL,
@@ -43,6 +47,43 @@ class _Process:
                 process_group=0,  # Ctrl-C must not make a spec fail
             )
 
+    @property
+    def is_reported(self) -> bool:
+        return not self._unreported
+
+    def newly_ended(self) -> list[Ended]:
+        """Return the specs that have ended since the last call. Raises BrokenClusterError.
+
+        The last spec waits for the end of the process. It fails if the process fails although no spec did.
+        """
+        code, size = self.child.poll(), self._log.stat().st_size
+        if code is None and size == self._size:
+            return []
+        self._size = size
+        output = self._log.read_text(errors="replace")
+        if ginkgo.SET_UP_FAILED in output:
+            raise BrokenClusterError(f"the lab is no longer healthy. See {self._log}, and the specs that ended last")
+        sections = ginkgo.ended(self.batch, output)
+        if len(sections) == len(self.batch):
+            has_failure = any(ginkgo.outcome(found) is Outcome.FAILED for found in sections.values())
+            if code is None or (code and not has_failure):
+                sections.popitem()
+        ended = [
+            self._end(spec, ginkgo.outcome(found), "".join(found))
+            for spec, found in sections.items()
+            if spec in self._unreported
+        ]
+        if code is not None:
+            ended += [self._end(spec, Outcome.FAILED, output) for spec in list(self._unreported)]
+        return ended
+
+    def _end(self, spec: Spec, outcome: Outcome, output: str) -> Ended:
+        self._unreported.remove(spec)
+        log = self._logs / f"{spec.id}.log"
+        log.write_text(output)
+        began, self._began = self._began, time.monotonic()
+        return Ended(spec, outcome, self._began - began, log)
+
     def close(self) -> None:
         self.child.kill()
         self.child.wait()
@@ -51,7 +92,7 @@ class _Process:
 
 def run_specs(
     specs: Sequence[Spec],
-    command: Callable[[Spec], Sequence[str]],
+    command: Callable[[Sequence[Spec]], Sequence[str]],
     on_end: Callable[[Ended], None],
     *,
     programs: Path,
@@ -60,24 +101,19 @@ def run_specs(
 ) -> None:
     """Run the specs, and report each when it ends. An interrupted spec is not reported. Raises BrokenClusterError."""
     waiting = list(specs)
-    running: dict[Spec, _Process] = {}
+    running: list[_Process] = []
     try:
         while waiting or running:
-            while spec := next_spec(waiting, list(running), jobs):
-                waiting.remove(spec)
-                running[spec] = _Process(command(spec), programs, logs / f"{spec.id}.log")
+            while batch := next_batch(waiting, [process.batch[0] for process in running], jobs):
+                waiting = [spec for spec in waiting if spec not in batch]
+                running.append(_Process(batch, command(batch), programs, logs))
             time.sleep(POLL_S)
-            for spec in [spec for spec, process in running.items() if process.child.poll() is not None]:
-                on_end(_ended(spec, running.pop(spec)))
+            for process in list(running):
+                for ended in process.newly_ended():
+                    on_end(ended)
+                if process.is_reported:
+                    running.remove(process)
+                    process.close()
     finally:
-        for process in running.values():
+        for process in running:
             process.close()
-
-
-def _ended(spec: Spec, process: _Process) -> Ended:
-    process.close()
-    output = process.log.read_text(errors="replace")
-    if ginkgo.SET_UP_FAILED in output:
-        raise BrokenClusterError(f"the lab is no longer healthy. See {process.log}, and the specs that ended last")
-    outcome = ginkgo.outcome(process.child.returncode, output)
-    return Ended(spec, outcome, time.monotonic() - process.began, process.log)

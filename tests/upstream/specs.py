@@ -57,6 +57,7 @@ EXCLUDED: Final = {
 CSI: Final = re.compile(r"\[sig-storage\] CSI ")
 # How many specs of a kind may run at once. More of them miss their deadlines.
 LIMITS: Final = {re.compile(r"Webhook"): 4, CSI: 4, re.compile(r"\[Feature:HPA\]"): 2}
+MAX_BATCH: Final = 12  # specs in one process
 
 
 class SelectionError(Exception):
@@ -66,6 +67,7 @@ class SelectionError(Exception):
 class Spec(NamedTuple):
     name: str
     is_serial: bool = False
+    runs: int = 1  # how many of Ginkgo's specs have this name
 
     @property
     def is_conformance(self) -> bool:
@@ -131,6 +133,22 @@ def shuffled(specs: Sequence[Spec], seed: int) -> list[Spec]:
 def in_order(specs: Sequence[Spec], seed: int) -> list[Spec]:
     """Return the slow specs first, so that the others fill the time beside them, and the serial specs last."""
     return sorted(shuffled(specs, seed), key=lambda spec: (spec.is_serial, "[Slow]" not in spec.name))
+
+
+def _kind(spec: Spec) -> tuple[bool, ...]:
+    return (spec.is_serial, "[Slow]" in spec.name, *(bool(pattern.search(spec.name)) for pattern in LIMITS))
+
+
+def next_batch(waiting: Sequence[Spec], running: Sequence[Spec], jobs: int) -> list[Spec]:
+    """Return specs of one kind that a process may now run one after the other. `running` has one spec of each batch.
+
+    The start of a process costs more CPU time than most specs. Batches shrink towards the end, so that no job is idle.
+    """
+    first = next_spec(waiting, running, jobs)
+    if first is None:
+        return []
+    alike = [spec for spec in waiting if _kind(spec) == _kind(first)]
+    return alike[: min(MAX_BATCH, 1 + len(alike) // (2 * jobs))]
 
 
 def next_spec(waiting: Sequence[Spec], running: Sequence[Spec], jobs: int) -> Spec | None:

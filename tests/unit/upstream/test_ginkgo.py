@@ -1,4 +1,4 @@
-"""The command for one spec, and what its output means. Shell commands stand for `e2e.test`."""
+"""The command for a batch of specs, and what its output means. Shell commands stand for `e2e.test`."""
 
 import json
 import re
@@ -11,37 +11,81 @@ from tests.upstream.expected import Outcome
 from tests.upstream.running import BrokenClusterError, run_specs
 from tests.upstream.specs import Spec
 
+A, B = Spec("[sig-apps] a"), Spec("[sig-apps] b")
+PASSED, FAILED, SKIPPED = "• [1.5 seconds]", "• [FAILED] [1.5 seconds]", "  [SKIPPED] in [BeforeEach] - a.go:1"
+LINE = "-" * 30 + "\n"
 
-def output(selected: int, passed: int, failed: int) -> str:
-    return f"Will run {selected} of 9 specs\n...\n-- {passed} Passed | {failed} Failed | 0 Pending | 8 Skipped\n"
+
+def output(*sections: tuple[Spec, str]) -> str:
+    return LINE + "".join(f"{spec.name} [sig-apps]\na.go:1\n{end}\n{LINE}" for spec, end in sections)
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Run specs as one batch, with a shell script for `e2e.test`. Returns how they ended, in that order."""
+    monkeypatch.setattr(running, "POLL_S", 0.001)
+    monkeypatch.setattr(running, "next_batch", lambda waiting, *_: waiting)
+
+    def run(specs, text, then="exit 0"):
+        ended = []
+
+        def on_end(end):
+            ended.append(end)
+            (tmp_path / "reported").touch()
+
+        command = ["sh", "-c", f'printf %s "$0"; {then}', text, str(tmp_path / "reported")]
+        run_specs(specs, lambda _: command, on_end, programs=tmp_path, logs=tmp_path, jobs=1)
+        return ended
+
+    return run
 
 
 @pytest.mark.parametrize(
-    ("code", "text", "expected"),
+    ("text", "code", "expected"),
     [
-        (0, output(1, 1, 0), Outcome.PASSED),
-        (0, output(1, 0, 0), Outcome.SKIPPED),
-        (1, output(1, 0, 1), Outcome.FAILED),
-        (1, output(1, 1, 0), Outcome.FAILED),
-        (0, output(0, 0, 0), Outcome.FAILED),
-        (0, "Will run 1 of 9 specs\n", Outcome.FAILED),
+        (output((A, PASSED), (B, SKIPPED)), 0, ["passed", "skipped"]),
+        (output((A, FAILED), (B, PASSED)), 1, ["failed", "passed"]),
+        (output((A, f"{SKIPPED}\n{FAILED}"), (B, PASSED)), 1, ["failed", "passed"]),
+        (output((A, PASSED), (B, PASSED)), 1, ["passed", "failed"]),
+        (output((A, PASSED), (B, "no verdict")), 0, ["passed", "failed"]),
+        (output((A, PASSED)) + B.name, 2, ["passed", "failed"]),
+        (output(), 0, ["failed", "failed"]),
     ],
-    ids=["passed", "skipped", "failed", "failed afterwards", "nothing selected", "no summary"],
+    ids=["good", "one failed", "clean-up failed", "failed afterwards", "no verdict", "crash", "nothing selected"],
 )
-def test_the_outcome_follows_from_the_exit_code_and_the_counts(code, text, expected):
-    assert ginkgo.outcome(code, text) is expected
+def test_each_spec_has_the_outcome_of_its_section(run, text, code, expected):
+    assert [(end.spec, end.outcome) for end in run([A, B], text, f"exit {code}")] == list(
+        zip([A, B], expected, strict=True)
+    )
+
+
+def test_a_spec_is_reported_with_its_own_log_while_its_process_still_runs(run):
+    first, second = run([A, B], output((A, PASSED), (B, PASSED)), 'until [ -e "$1" ]; do sleep 0.01; done')
+    assert (first.outcome, second.outcome) == (Outcome.PASSED, Outcome.PASSED)
+    assert B.name not in first.log.read_text()
+
+
+def test_a_name_that_several_specs_have_fails_if_one_of_them_does(run):
+    twice = A._replace(runs=2)
+    ended = run([twice, B], output((A, PASSED), (B, PASSED), (A, FAILED)), "exit 1")
+    assert {end.spec: end.outcome for end in ended} == {twice: Outcome.FAILED, B: Outcome.PASSED}
+
+
+def test_a_section_belongs_to_the_longest_name_that_fits():
+    slow = Spec(f"{A.name} [Slow]")
+    assert list(ginkgo.ended([A, slow], output((slow, PASSED)))) == [slow]
 
 
 def test_the_focus_matches_only_the_whole_name():
     name = r"[sig-node] a (b|c) *.d+ \e? ${f} ^g"
     candidates = (name, f"{name} [Disruptive]", f"[sig-apps] {name}", name.replace(".", "x"))
-    assert [text for text in candidates if re.search(ginkgo.focus(Spec(name)), f"{ginkgo.SUITE} {text}")] == [name]
+    assert [text for text in candidates if re.search(ginkgo.focus([Spec(name), A]), f"{ginkgo.SUITE} {text}")] == [name]
 
 
 def test_without_the_labs_namespace_nothing_runs(tmp_path):
     (tmp_path / "e2e.test").write_text(f"#!/bin/sh\ntouch {tmp_path}/ran")
     (tmp_path / "e2e.test").chmod(0o755)
-    command = ginkgo.command(tmp_path, Spec("a"), "st-no-such-lab-sw", tmp_path / "kubeconfig")
+    command = ginkgo.command(tmp_path, [A], "st-no-such-lab-sw", tmp_path / "kubeconfig")
     assert b"st-no-such-lab-sw" in subprocess.run(command, capture_output=True, check=False).stderr
     assert not (tmp_path / "ran").exists()
 
@@ -49,15 +93,10 @@ def test_without_the_labs_namespace_nothing_runs(tmp_path):
 def test_specs_with_one_name_count_once_and_are_serial_if_one_is():
     spec = {"LeafNodeType": "It", "State": "passed", "ContainerHierarchyTexts": ["a", ""], "LeafNodeText": "b"}
     entries = [spec | {"IsSerial": True}, spec, spec | {"LeafNodeType": "BeforeSuite", "LeafNodeText": "c"}]
-    assert ginkgo.specs_in(json.dumps([{"SpecReports": entries}])) == [Spec("a b", is_serial=True)]
+    assert ginkgo.specs_in(json.dumps([{"SpecReports": entries}])) == [Spec("a b", is_serial=True, runs=2)]
 
 
-def test_a_broken_cluster_stops_the_run_without_blaming_a_spec(tmp_path, monkeypatch):
-    monkeypatch.setattr(running, "POLL_S", 0.001)
-    outputs = {Spec("a"): output(1, 1, 0), Spec("b"): ginkgo.SET_UP_FAILED, Spec("c"): output(1, 1, 0)}
-    ended = []
+def test_a_broken_cluster_stops_the_run_without_blaming_a_spec(run, tmp_path):
     with pytest.raises(BrokenClusterError):
-        run_specs(
-            list(outputs), lambda spec: ["echo", outputs[spec]], ended.append, programs=tmp_path, logs=tmp_path, jobs=1
-        )
-    assert [(end.spec.name, end.outcome) for end in ended] == [("a", Outcome.PASSED)]
+        run([A], ginkgo.SET_UP_FAILED, "exit 1")
+    assert not (tmp_path / "reported").exists()

@@ -2,7 +2,17 @@
 
 import pytest
 
-from tests.upstream.specs import STORAGE_SAMPLE, SelectionError, Spec, in_order, next_spec, select, set_of
+from tests.upstream.specs import (
+    MAX_BATCH,
+    STORAGE_SAMPLE,
+    SelectionError,
+    Spec,
+    in_order,
+    next_batch,
+    next_spec,
+    select,
+    set_of,
+)
 
 A, B, SERIAL = Spec("[sig-apps] a"), Spec("[sig-apps] b"), Spec("[sig-apps] c [Serial]", is_serial=True)
 DISRUPTIVE = Spec("[sig-node] reboots [Disruptive]")
@@ -79,3 +89,12 @@ def test_no_more_specs_run_than_there_are_jobs():
 def test_other_specs_overtake_a_kind_that_is_at_its_limit():
     fifth, *four = (Spec(f"AdmissionWebhook {number}") for number in range(5))
     assert next_spec([fifth, A], four, jobs=8) == A
+
+
+def test_a_batch_has_specs_of_one_kind():
+    others = [SERIAL, Spec("AdmissionWebhook a"), Spec("[sig-apps] d [Slow]")]
+    assert next_batch([A, *others, *STORAGE], [], jobs=8) == [A, *STORAGE[: MAX_BATCH - 1]]
+
+
+def test_the_last_specs_are_spread_over_the_jobs():
+    assert next_batch(STORAGE[:8], [], jobs=8) == STORAGE[:1]
