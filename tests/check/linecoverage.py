@@ -13,7 +13,9 @@ from __future__ import annotations
 import ast
 import gc
 import marshal
+import mmap
 import os
+import re
 import struct
 import subprocess
 import sys
@@ -21,6 +23,7 @@ import tempfile
 from collections import defaultdict
 from importlib.util import MAGIC_NUMBER, cache_from_source
 from pathlib import Path
+from types import CodeType
 from typing import Any
 
 import coverage
@@ -48,15 +51,23 @@ class Recorder:
         hits.write_bytes(bytes(SIZE))
         hits.chmod(0o666)
         self._hits = hits
+        with hits.open("r+b") as file:
+            self._memory = mmap.mmap(file.fileno(), 0)
         self._statements: list[tuple[Path, list[int]]] = []
 
-    def instrument(self, source: Path) -> None:
-        status, tree = source.stat(), ast.parse(source.read_bytes(), source)
+    def compile(self, source: Path) -> CodeType:
+        """Return a file's code with a probe before each statement."""
+        tree = ast.parse(source.read_bytes(), source)
         self._add_probes(tree, source)
+        return compile(tree, source, "exec", dont_inherit=True)
+
+    def instrument(self, source: Path) -> None:
+        """Replace a file's cached bytecode."""
+        status = source.stat()
         header = MAGIC_NUMBER + struct.pack("<III", 0, int(status.st_mtime), status.st_size)  # PEP 552
         cache = Path(cache_from_source(source))
         cache.parent.mkdir(exist_ok=True)
-        cache.write_bytes(header + marshal.dumps(compile(tree, source, "exec", dont_inherit=True)))
+        cache.write_bytes(header + marshal.dumps(self.compile(source)))
 
     def _add_probes(self, node: Any, source: Path) -> None:
         for clause in (*getattr(node, "handlers", ()), *getattr(node, "cases", ())):
@@ -83,6 +94,15 @@ class Recorder:
         executed: dict[str, set[int]] = defaultdict(set)
         for (source, lines), hit in zip(self._statements, self._hits.read_bytes(), strict=False):
             executed[str(source)].update(lines if hit else ())
+        return executed
+
+    def take(self) -> dict[str, set[int]]:
+        """Return the lines that have run since the last call, for those files that have any."""
+        executed: dict[str, set[int]] = defaultdict(set)
+        for hit in re.finditer(b"\x01", self._memory[: len(self._statements)]):
+            source, lines = self._statements[hit.start()]
+            executed[str(source)].update(lines)
+            self._memory[hit.start()] = 0
         return executed
 
 

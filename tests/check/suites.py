@@ -215,6 +215,13 @@ _SOAK = (
         whole_core=True,
     ),
     Suite(
+        "mutants",
+        "Whether the tests catch 300 small changes to the code that decides",
+        (f"python -m tests.mutation --seed {SEED}",),
+        lock="mutants",
+        whole_core=True,
+    ),
+    Suite(
         "long-faults",
         "Real members under injected faults",
         (f"{_FAULTS} --minutes 15 --seed {SEED}",),

@@ -169,6 +169,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "docs/guides/grpc.md": ("integration/clients/test_node.py",),
     "docs/guides/python-sdk.md": ("e2e/test_sdk.py",),
     "tests/check/": ("unit/check", "integration/check"),
+    "tests/mutation/": ("integration/check",),
     "tests/interruptions/": ("integration/test_interruptions.py",),
     "tests/kubectl/scenarios/": ("kubectl/test_scenarios.py", "kubectl/test_transcripts.py", _STEER),
     "tests/world/": ("integration/world",),
