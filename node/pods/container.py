@@ -289,6 +289,7 @@ class ContainerWorker:
             raise
         if is_restart:
             local.restart_count += 1
+            local.is_restart_pending = True
         elif message := image_volume_warning(self.pod.pod, spec, container_spec):
             self.event("ImageVolumeNotKept", message, warning=True)
         if isinstance(local.state, Terminated):
@@ -322,6 +323,7 @@ class ContainerWorker:
         local.image, local.image_id = container.image, container.image_id
         local.user, local.stop_signal = container.user, container.stop_signal
         local.state = Running(rfc3339(container.started_at))
+        local.is_restart_pending = False
         self._failures = 0
         if not adopted:
             local.ready = False
@@ -410,6 +412,7 @@ class ContainerWorker:
     def _record_exit(self, terminated: Terminated, ran_s: float) -> None:
         local = self.local
         local.state = terminated
+        local.is_restart_pending = False
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
         # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.
         replaced = renewing or (self.pod.local.restarting and not self._ephemeral)

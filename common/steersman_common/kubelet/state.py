@@ -49,7 +49,7 @@ class ContainerLocal(Struct):
 
     Attributes:
         attempt: the instance's number, from 0. It identifies the instance in the runtime.
-        restart_count: the count that the API shows.
+        restart_count: the count that the API shows, except while `is_restart_pending`.
         last: how the previous instance ended.
         started: None until the first instance has run.
         crashes: the number of consecutive exits, for the back-off.
@@ -75,6 +75,7 @@ class ContainerLocal(Struct):
     probed_at_pod_ip: bool = False  # False: an earlier release started the instance (see `loopback`)
     user: ProcessUser | None = None
     stop_signal: str = ""  # such as SIGTERM
+    is_restart_pending: bool = False  # `restart_count` includes an instance that does not exist yet
 
     @property
     def succeeded(self) -> bool:

@@ -171,7 +171,7 @@ def _container_status(
     }
     document |= {
         "ready": local.ready,
-        "restartCount": local.restart_count,
+        "restartCount": local.restart_count - 1 if local.is_restart_pending else local.restart_count,
         "image": namespaces.plain(local.image) if local.image_id else local.image or container.image,
         "imageID": namespaces.plain(local.image_id),
     }

@@ -74,6 +74,26 @@ async def test_of_many_pods_the_first_run_before_the_last_have_sandboxes(node: A
     assert steps[:20].count("start_container") >= 6
 
 
+async def test_a_restart_is_counted_only_when_the_new_instance_exists(node: Any, pod: Any, monkeypatch) -> None:
+    """With a new count, clients take `lastState` for the new instance's exit unless `state` describes that instance."""
+    worker = await node.start(pod())
+    start_container = node.runtime.start_container
+
+    async def slowly(spec: Any) -> Any:
+        await node.time.sleep(1)
+        return await start_container(spec)
+
+    monkeypatch.setattr(node.runtime, "start_container", slowly)
+    await node.exit(code=3)
+    starting = main(worker.status())
+    await node.time.advance(1)
+    started = main(worker.status())
+    assert [(list(status["state"]), status["restartCount"]) for status in (starting, started)] == [
+        (["waiting"], 0),
+        (["running"], 1),
+    ]
+
+
 async def test_a_failing_container_restarts_at_once_then_backs_off_and_says_why(node: Any, pod: Any) -> None:
     worker = await node.start(pod())
     await node.exit(code=3)
