@@ -22,6 +22,7 @@ from tests.upstream.running import BrokenClusterError, Ended, run_specs
 from tests.upstream.specs import SETS, SelectionError, Spec
 
 DIRECTORY: Final = ROOT / "build/kubernetes"
+LOGS: Final = DIRECTORY / "logs"
 JOURNAL: Final = DIRECTORY / "journal.jsonl"
 UNEXPECTED: Final = DIRECTORY / "unexpected.txt"
 HELP: Final = "tests/upstream/README.md says what the directory must contain"
@@ -60,7 +61,7 @@ def content_key(programs: Path) -> str:
     return hashlib.sha256(f"{Content().key(step)} {files}".encode()).hexdigest()[:32]
 
 
-def run(options: argparse.Namespace, selected: Sequence[Spec], entries: dict[str, expected.Entry]) -> Report:
+def run(options: argparse.Namespace, selected: Sequence[Spec], entries: expected.Expected) -> Report:
     programs, content = options.programs, content_key(options.programs)
     earlier = {}
     if options.resume or options.remaining:
@@ -88,7 +89,7 @@ def run(options: argparse.Namespace, selected: Sequence[Spec], entries: dict[str
                 lambda batch: ginkgo.command(programs, batch, lab.namespace, lab.kubeconfig),
                 on_end,
                 programs=programs,
-                logs=DIRECTORY / "logs",
+                logs=LOGS,
                 jobs=options.jobs,
             )
     except (KeyboardInterrupt, BrokenClusterError) as error:
@@ -107,16 +108,17 @@ def main(options: argparse.Namespace) -> int:
     if options.list:
         print("\n".join(spec.name for spec in selected))
         return 0
-    for name in sorted(entries.keys() - {spec.name for spec in known}):
-        say(f"{expected.FILE.name} lists a spec that this e2e.test does not have: {name}")
+    for entry in entries:
+        if not any(entry.covers(spec) for spec in known):
+            say(f"{expected.FILE.name} lists a spec that this e2e.test does not have: {entry.spec}")
     os.chdir(ROOT)
-    (DIRECTORY / "logs").mkdir(parents=True, exist_ok=True)
+    LOGS.mkdir(parents=True, exist_ok=True)
     with JOURNAL.open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise OSError(f"another run is using {DIRECTORY}: wait for it, or use another clone") from None
-        report = run(options, selected, entries)
+        report = run(options, selected, expected.Expected(entries, LOGS))
     print(report.summary())
     if report.unexpected:
         UNEXPECTED.write_text("".join(f"{spec.name}\n" for spec in report.unexpected))

@@ -5,13 +5,14 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from ipaddress import IPv4Address, summarize_address_range
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import yaml
 
 from lab import registry_images
-from lab.topology import REST_PORT
+from lab.topology import REST_PORT, SWITCH_ADDRESS
 from steersman import config
 from steersman.document import Document
 from tests.check.parts import say
@@ -23,6 +24,7 @@ from tests.upstream.specs import Spec
 
 # On the nodes' network, where the tests can reach them. A lab's own pool is on the machine's loopback interface.
 LOAD_BALANCERS: Final = "172.29.0.210-172.29.0.250"
+CLIENT: Final = "192.0.2.1"  # an address for documentation, which exists only inside the lab
 SNAPSHOTS: Final = "snapshots"  # the user's directory with the snapshot controller's manifests and definitions
 
 
@@ -52,6 +54,7 @@ def started(programs: Path, specs: Sequence[Spec], directory: Path) -> Iterator[
     (directory / "lab").mkdir(exist_ok=True)
     flags = ("--offline", "--no-images", f"--control-flag=--load-balancer-addresses={LOAD_BALANCERS}")
     with labs.raised("u", 1, 2, directory / "lab", *flags) as lab:
+        _reach_load_balancers_from_outside(lab)
         say(f"loading {len(images)} images into the lab {lab.topology.name}")
         registry_images.push_missing(config.load(lab.config, lab.topology.name), images)
         _pull_everywhere(lab, next(reference for reference in images if "e2e-test-images/agnhost:" in reference))
@@ -65,6 +68,18 @@ def started(programs: Path, specs: Sequence[Spec], directory: Path) -> Iterator[
         # `lab.steer` would start its preloaded process, which Ctrl-C kills before it can take the lab down.
         kubeconfig.write_bytes(subprocess.check_output([STEER, "kubeconfig", "--server", server], env=lab.environment))
         yield Cluster(lab.topology.switch, kubeconfig)
+
+
+def _reach_load_balancers_from_outside(lab: Lab) -> None:
+    """Give the tests another source address. They take any address in the nodes' /16 network for a node's own."""
+    topology = lab.topology
+    commands = [(topology.switch, f"address add {CLIENT} dev lo")]
+    for network in summarize_address_range(*map(IPv4Address, LOAD_BALANCERS.split("-"))):
+        commands.append((topology.switch, f"route add {network} dev br0 src {CLIENT}"))
+    for node in topology.workers:
+        commands.append((topology.namespace(node), f"route add {CLIENT} via {SWITCH_ADDRESS}"))
+    for namespace, command in commands:
+        subprocess.run(["ip", "-n", namespace, *command.split()], check=True)
 
 
 def _snapshot_manifests(programs: Path) -> list[Document]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
@@ -27,32 +28,55 @@ class Cause(StrEnum):
 
 
 class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One spec, or a family of specs that all fail in one check. `expected.yaml` describes the fields."""
+
     spec: str
     cause: Cause
     reason: str
+    family_failure: str = ""
+
+    def covers(self, spec: Spec) -> bool:
+        if self.family_failure:
+            return spec.name.startswith(self.spec) and not spec.is_conformance
+        return spec.name == self.spec
 
 
-def load(file: Path = FILE) -> dict[str, Entry]:
-    """Return the entries by their spec's name. Raises ValueError."""
-    entries: dict[str, Entry] = {}
-    for entry in msgspec.convert(yaml.safe_load(file.read_text()), list[Entry]):
-        if entry.spec in entries:
+def load(file: Path = FILE) -> list[Entry]:
+    """Raises ValueError."""
+    entries = msgspec.convert(yaml.safe_load(file.read_text()), list[Entry])
+    for entry in entries:
+        if sum(other.spec == entry.spec for other in entries) > 1:
             raise ValueError(f"{file} lists {entry.spec!r} twice")
         if not entry.reason.strip():
             raise ValueError(f"{file} gives no reason for {entry.spec!r}")
         if Spec(entry.spec).is_conformance:
             raise ValueError(f"{file} lists {entry.spec!r}, but every conformance test must pass")
-        entries[entry.spec] = entry
     return entries
 
 
-def surprise(spec: Spec, outcome: Outcome, expected: Mapping[str, Entry]) -> str:
-    """Return how an outcome differs from the expected one, or "" if it does not."""
-    entry = expected.get(spec.name)
-    if entry is None:
+class Expected:
+    """The entries, and the directory with the log of each spec's last run."""
+
+    def __init__(self, entries: Sequence[Entry], logs: Path) -> None:
+        self._entries = entries
+        self._logs = logs
+
+    def entry(self, spec: Spec) -> Entry | None:
+        return next((entry for entry in self._entries if entry.covers(spec)), None)
+
+    def surprise(self, spec: Spec, outcome: Outcome) -> str:
+        """Return how an outcome differs from the expected one, or "" if it does not."""
+        entry = self.entry(spec)
+        if outcome is Outcome.FAILED:
+            return "" if entry and self._failed_as_listed(spec, entry) else "failed"
         if outcome is Outcome.SKIPPED and spec.is_conformance:
             return "skipped itself, but a conformance test must pass"
-        return "failed" if outcome is Outcome.FAILED else ""
-    if outcome is Outcome.FAILED or entry.cause is Cause.MACHINE:
+        if entry and entry.cause is Cause.DIFFERENCE:
+            return f"{outcome}, but is expected to fail: remove it from {FILE.name}, and correct the manual"
         return ""
-    return f"{outcome}, but is expected to fail: remove it from {FILE.name}, and correct the manual"
+
+    def _failed_as_listed(self, spec: Spec, entry: Entry) -> bool:
+        if not entry.family_failure:
+            return True
+        log = spec.log(self._logs)
+        return log.exists() and bool(re.search(entry.family_failure, log.read_text(errors="replace")))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
-from tests.upstream.expected import Entry, Outcome, surprise
+from tests.upstream.expected import Expected, Outcome
 from tests.upstream.specs import Spec
 
 
@@ -24,9 +24,7 @@ def append(file: Path, record: Record) -> None:
         journal.write(b"\n" + msgspec.json.encode(record))  # a killed run may have left half a line
 
 
-def reusable(
-    file: Path, specs: Sequence[Spec], expected: Mapping[str, Entry], content: str | None
-) -> dict[Spec, Record]:
+def reusable(file: Path, specs: Sequence[Spec], expected: Expected, content: str | None) -> dict[Spec, Record]:
     """Return the specs whose last outcome was the expected one. With `content`, only outcomes on that content count."""
     last: dict[str, Record] = {}
     for line in file.read_bytes().splitlines() if file.exists() else ():
@@ -35,4 +33,4 @@ def reusable(
             if content in (None, record.content):
                 last[record.spec] = record
     recorded = {spec: last[spec.name] for spec in specs if spec.name in last}
-    return {spec: record for spec, record in recorded.items() if not surprise(spec, record.outcome, expected)}
+    return {spec: record for spec, record in recorded.items() if not expected.surprise(spec, record.outcome)}

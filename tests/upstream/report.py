@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 import os
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from tests.check.outcomes import OUTCOMES
 from tests.upstream import ginkgo
-from tests.upstream.expected import Entry, Outcome, surprise
+from tests.upstream.expected import Expected, Outcome
 from tests.upstream.running import Ended
 from tests.upstream.specs import Spec, set_of
 
@@ -21,7 +21,7 @@ COLUMNS: Final = ("passed", "skipped", "listed", "unexpected", "not run")
 class Report:
     """The outcomes of the selected specs so far."""
 
-    def __init__(self, specs: Sequence[Spec], expected: Mapping[str, Entry]) -> None:
+    def __init__(self, specs: Sequence[Spec], expected: Expected) -> None:
         self._specs = specs
         self._expected = expected
         self._outcomes: dict[Spec, Outcome] = {}
@@ -39,7 +39,7 @@ class Report:
         self._outcomes[spec] = outcome
         word = "failed as listed" if self._column(spec) == "listed" else outcome
         print(f"{len(self._outcomes)}/{len(self._specs)} {word} in {ended.seconds:.0f} s: {spec.name}", flush=True)
-        if problem := surprise(spec, outcome, self._expected):
+        if problem := self._expected.surprise(spec, outcome):
             details = f"The spec {problem}. Its log is {ended.log}"
             if outcome is Outcome.FAILED:
                 details += "\n" + ginkgo.failure(ended.log.read_text(errors="replace"))
@@ -52,7 +52,7 @@ class Report:
     def _column(self, spec: Spec) -> str:
         if spec not in self._outcomes:
             return "not run"
-        if surprise(spec, self._outcomes[spec], self._expected):
+        if self._expected.surprise(spec, self._outcomes[spec]):
             return "unexpected"
         return "listed" if self._outcomes[spec] is Outcome.FAILED else self._outcomes[spec]
 
@@ -67,9 +67,9 @@ class Report:
     def summary(self) -> str:
         lines = []
         for spec, outcome in self._outcomes.items():
-            if problem := surprise(spec, outcome, self._expected):
+            if problem := self._expected.surprise(spec, outcome):
                 lines.append(f"{problem}: {spec.name}")
-            elif spec.name in self._expected and outcome is not Outcome.FAILED:
+            elif (entry := self._expected.entry(spec)) and not entry.family_failure and outcome is not Outcome.FAILED:
                 lines.append(f"{outcome} on this machine, although it is listed: {spec.name}")
         counts: dict[str, Counter[str]] = defaultdict(Counter)
         for spec in self._specs:

@@ -79,7 +79,7 @@ class _Process:
 
     def _end(self, spec: Spec, outcome: Outcome, output: str) -> Ended:
         self._unreported.remove(spec)
-        log = self._logs / f"{spec.id}.log"
+        log = spec.log(self._logs)
         log.write_text(output)
         began, self._began = self._began, time.monotonic()
         return Ended(spec, outcome, self._began - began, log)

@@ -78,6 +78,9 @@ class Spec(NamedTuple):
         """A name for the spec's files."""
         return hashlib.sha256(self.name.encode()).hexdigest()[:12]
 
+    def log(self, directory: Path) -> Path:
+        return directory / f"{self.id}.log"
+
 
 def exclusion(spec: Spec) -> str:
     """Return why a spec must not run in a lab, or "" if it may."""

@@ -114,7 +114,7 @@ RECIPES: Final = {
     "agnhost": Recipe("agnhost", entrypoint=("/agnhost",), command=("pause",)),
     "kitten": _pet("kitten"),
     "nautilus": _pet("nautilus"),
-    "glibc-dns-testing": Recipe("agnhost", command=("bash",)),
+    "glibc-dns-testing": Recipe("agnhost", tools=("dd",), command=("bash",)),
     "busybox": Recipe(command=("sh",)),
     "distroless-iptables": Recipe(tools=("conntrack",)),
     "etcd": Recipe(tools=("etcd",), files=(File("/usr/local/bin/etcd", link="/usr/bin/etcd"),), used_by="Aggregat"),

@@ -1,12 +1,13 @@
 """The comparison of outcomes with the list of expected failures, in one run and after an earlier run."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 from tests.check.outcomes import OUTCOMES
 from tests.upstream import expected, journal
-from tests.upstream.expected import Cause, Entry, Outcome, surprise
+from tests.upstream.expected import Cause, Entry, Expected, Outcome
 from tests.upstream.journal import Record
 from tests.upstream.report import Report
 from tests.upstream.running import Ended
@@ -14,10 +15,9 @@ from tests.upstream.specs import Spec
 
 PASSED, SKIPPED, FAILED = Outcome
 PLAIN, CONFORMANCE, DIFFERENT, MACHINE = map(Spec, ("plain", "it [Conformance]", "different", "machine"))
-LISTED = {
-    "different": Entry("different", Cause.DIFFERENCE, "a reason"),
-    "machine": Entry("machine", Cause.MACHINE, "a reason"),
-}
+LISTED = Expected(
+    [Entry("different", Cause.DIFFERENCE, "a reason"), Entry("machine", Cause.MACHINE, "a reason")], Path()
+)
 
 
 @pytest.fixture(autouse=True)
@@ -44,7 +44,24 @@ def report_of(tmp_path):
     [(PLAIN, {PASSED, SKIPPED}), (CONFORMANCE, {PASSED}), (DIFFERENT, {FAILED}), (MACHINE, set(Outcome))],
 )
 def test_only_the_expected_outcomes_are_accepted(spec, accepted):
-    assert {outcome for outcome in Outcome if not surprise(spec, outcome, LISTED)} == accepted
+    assert {outcome for outcome in Outcome if not LISTED.surprise(spec, outcome)} == accepted
+
+
+@pytest.mark.parametrize(
+    ("name", "log", "is_accepted"),
+    [
+        ("resize up", "no capability", True),
+        ("resize up", "wrong size", False),
+        ("resize up", None, False),
+        ("restart", "no capability", False),
+        ("resize up [Conformance]", "no capability", False),
+    ],
+)
+def test_a_family_may_fail_only_in_the_listed_way(tmp_path, name, log, is_accepted):
+    if log:
+        Spec(name).log(tmp_path).write_text(log)
+    family = Expected([Entry("resize", Cause.MACHINE, "a reason", family_failure="no capa")], tmp_path)
+    assert (not family.surprise(Spec(name), FAILED)) is is_accepted
 
 
 def test_the_list_of_expected_failures_is_short():
