@@ -30,6 +30,8 @@ def validate(request: Request, view: View) -> ApiError | None:
     """Enforce the bounds, also on changes made by webhooks."""
     if request.operation == DELETE or request.subresource not in ("", "resize"):
         return None
+    if request.old is not None and request.old["metadata"].get("deletionTimestamp"):
+        return None  # otherwise a newer bound would keep its finalizers from being removed
     pods = request.concerns("pods")
     if not pods and not request.concerns("persistentvolumeclaims"):
         return None
@@ -111,7 +113,7 @@ def _violations(
             missing = "limit" if request else "request"
             yield f"{prefix}, but no {missing} is specified or {missing} is 0"
         elif limit_amount / request > parsed({name: text})[name]:
-            yield f"{prefix}, but provided ratio is {limit_amount / request:f}"
+            yield f"{prefix}, but provided ratio is {limit_amount / request:.6f}"
 
 
 def _below(value: Decimal, bound: Decimal) -> bool:

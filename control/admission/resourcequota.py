@@ -283,18 +283,18 @@ def _unspecified(quota: Mapping[str, Any], resource: Resource, document: Mapping
         return None
     hard, missing = quota["spec"].get("hard", {}), []
     spec = document["spec"]
+    if any(spec.get("resources", {}).get(kind) for kind in ("requests", "limits")):
+        return None  # with pod-level resources, Kubernetes requires nothing of the containers
     for name in sorted(set(MUST_SPECIFY) & set(hard)):
         kind, _, resource_name = name.rpartition(".")
         kind = kind or "requests"
-        if resource_name in spec.get("resources", {}).get(kind, {}):
-            continue
         names = [
             container.get("name", "")
             for container in (*spec.get("containers", ()), *spec.get("initContainers", ()))
             if resource_name not in container.get("resources", {}).get(kind, {})
         ]
         if names:
-            missing.append(f"{name} for: {','.join(names)}")
+            missing.append(f"{name} for: {','.join(sorted(names))}")
     return f"failed quota: {quota['metadata']['name']}: must specify {'; '.join(missing)}" if missing else None
 
 
