@@ -1,7 +1,8 @@
 """Authorizes approving and signing certificate requests. These permissions are on the signer, not on the request.
 
-Updating `approval` needs the verb `approve`, and writing a certificate to `status` needs `sign`. The resource is
-`signers`, and the name is the signer's name or `DOMAIN/*` (Kubernetes' CertificateApproval and CertificateSigning).
+Updating `approval` needs the verb `approve`, and changing the certificate or the conditions in `status` needs `sign`.
+The resource is `signers`, and the name is the signer's name or `DOMAIN/*`
+(Kubernetes' CertificateApproval and CertificateSigning).
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def refusal(
         return None
     if subresource == "approval":
         verb = "approve"
-    elif subresource == "status" and _certificate(document) != _certificate(old):
+    elif subresource == "status" and _signers_fields(document) != _signers_fields(old):
         verb = "sign"
     else:
         return None
@@ -41,5 +42,6 @@ def refusal(
     return forbidden(resource.plural, old["metadata"]["name"], reason, group=GROUP)
 
 
-def _certificate(document: Mapping[str, Any]) -> Any:
-    return (document.get("status") or {}).get("certificate")
+def _signers_fields(document: Mapping[str, Any]) -> tuple[Any, Any]:
+    status = document.get("status") or {}
+    return status.get("certificate") or None, status.get("conditions") or None

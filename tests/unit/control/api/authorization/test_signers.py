@@ -2,6 +2,7 @@
 
 import pytest
 
+from control.api.authorization import signers
 from control.registry.kinds.certificates import CERTIFICATE_SIGNING_REQUESTS, GROUP
 from steersman import ApiError
 
@@ -21,3 +22,30 @@ async def test_a_permission_covers_one_verb_and_its_signers(api, people, granted
     for signer, subresource in (("example.org/web", own), ("example.com/web", other)):
         with pytest.raises(ApiError, match="user not permitted to"):
             write(signer, subresource)
+
+
+@pytest.mark.parametrize(
+    ("subresource", "status", "verb"),
+    [
+        ("approval", {}, "approve"),
+        ("status", {"certificate": "eA=="}, "sign"),
+        ("status", {"conditions": [{"type": "Failed", "status": "True"}]}, "sign"),
+        ("status", {"conditions": []}, ""),
+        ("", {"certificate": "eA=="}, ""),
+    ],
+)
+async def test_what_needs_a_permission_on_the_signer(api, people, subresource, status, verb):
+    old = {"metadata": {"name": "a"}, "spec": {"signerName": "example.com/web"}}
+    refusal = signers.refusal(
+        api.context.authorizer,
+        people.caller("alice"),
+        CERTIFICATE_SIGNING_REQUESTS,
+        old | {"status": status},
+        old,
+        subresource,
+    )
+    expected = (
+        'certificatesigningrequests.certificates.k8s.io "a" is forbidden: '
+        f'user not permitted to {verb} requests with signerName "example.com/web"'
+    )
+    assert (refusal and refusal.message) == (expected if verb else None)
