@@ -177,6 +177,9 @@ class Scheduler:
             self._requeue(ClusterEvent.NAMESPACE_LABELS)
 
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
+        if old is not None and new is not None and old.uid != new.uid:  # a new list shows a replacement as one change
+            self._pod_changed(old, None)
+            old = None
         pod = new or old
         assert pod is not None
         if new is None or new.finished:
