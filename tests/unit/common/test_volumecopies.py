@@ -4,8 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from steersman_common.lineage import Lineage
-from steersman_common.volumecopies import advice_for, copies_of
+from steersman_common.lineage import Lineage, Relation
+from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
+from steersman_common.trash import TrashedVolume
+from steersman_common.volumecopies import Copy, advice_for, copies_of, may_be_related, relation_of
 from steersman_common.volumelisting import BACKED_UP, ORPHANED, Listing, Presence, Volume
 
 COMMON = {"path": "/v/pvc-1", "claim": "shop/db", "data_id": "pvc-1", "presence": Presence.PRESENT}
@@ -57,3 +59,97 @@ def test_a_copy_that_its_node_cannot_confirm_comes_last():
     copies = copies_of(Listing([unconfirmed, ORPHAN], {"n3": "it is off"}), LIVE)
     assert [copy.volume for copy in copies.others] == [ORPHAN, unconfirmed]
     assert "n3 cannot confirm that copy: it is off" in copies.others[1].advice
+
+
+PROVISIONED = {"metadata": {"annotations": {PROVISIONED_BY: PROVISIONER}}, "spec": {}}
+RECORD = TrashedVolume.from_dict({"spec": {"expirationTime": "noon"}})
+TRASHED = replace(ORPHAN, name="pvc-123456789", status="Trashed", trashed=RECORD)
+ADOPT = "To get it in a second claim, run `steer volume adopt pvc-1 --node=n2 --claim db-pvc-1-n2 -n shop`"
+
+
+@pytest.mark.parametrize(
+    ("live", "reason"),
+    [
+        ({"lineage": Lineage(("a",))}, ""),
+        ({"document": {}}, "no volume of that claim has its data"),
+        ({"presence": Presence.UNKNOWN}, "no node confirms the data of the claim's volume pvc-1"),
+        ({"lineage": Lineage(("z",))}, "nothing records whether the claim's volume on n1 has its changes"),
+        ({"data_id": "other"}, "the claim's volume on n1 has other data"),
+    ],
+)
+def test_the_warning_says_why_a_copy_is_needed(live, reason):
+    warning = f"pvc-1 on n2 may be the newest copy of the data of claim shop/db: {reason}. {ADOPT}"
+    assert copies_of(Listing([replace(LIVE, **live)], {}), ORPHAN).warning == (warning if reason else "")
+
+
+def test_the_advice_for_an_earlier_copy_and_for_one_without_a_claim_or_a_node():
+    assert advice_for(Listing([LIVE], {}), ORPHAN) == (
+        "pvc-1 on n2 is an earlier copy of the data that the claim shop/db has now, unless it was edited by hand. "
+        f"`steer volume delete` can erase it. {ADOPT}"
+    )
+    assert advice_for(Listing([], {}), replace(ORPHAN, name="pvc-123456789", claim="", node="")) == (
+        "pvc-123456789 on the shared storage may be the newest copy of its data: no volume of that claim has its data. "
+        "To get it in a second claim, run `steer volume adopt pvc-123456789 --claim recovered-456789`"
+    )
+
+
+@pytest.mark.parametrize(
+    ("copy", "advice"),
+    [
+        (Copy(ORPHAN, Relation.NEWER), f"n2 has newer data of claim shop/db, in the orphaned volume pvc-1. {ADOPT}"),
+        (
+            Copy(TRASHED, Relation.OLDER, "it is off"),
+            (
+                "the trash has older data of claim shop/db, in the volume pvc-123456789 (expires at noon), but n2 cannot "
+                "confirm that copy: it is off. When it can, `steer volume restore pvc-123456789 --claim db-456789 -n shop` "
+                "gets the copy in a second claim"
+            ),
+        ),
+        (
+            Copy(replace(ORPHAN, node="", claim=""), Relation.SAME),
+            (
+                "the shared storage has the same data of claim (not recorded), in the orphaned volume pvc-1. To get it in a "
+                "second claim, run `steer volume adopt pvc-1 --claim recovered-pvc-1`"
+            ),
+        ),
+    ],
+)
+def test_a_copy_is_described_with_the_command_that_gets_it(copy, advice):
+    assert copy.advice == advice
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_related"),
+    [({"data_id": "pvc-1"}, True), ({"claim": "shop/db"}, True), ({"path": "/v/pvc-1"}, True), ({}, False)],
+)
+def test_an_id_a_claim_or_a_path_relates_two_copies_unless_it_is_empty(fields, is_related):
+    other = replace(Volume("x", ORPHANED, "n3", ""), **fields)
+    assert may_be_related(other, ORPHAN) == may_be_related(other, other) == is_related
+    assert relation_of(other, ORPHAN) == relation_of(ORPHAN, other) == Relation.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("copy", "expected"),
+    [
+        (TRASHED, True),
+        (replace(ORPHAN, status="Available", document=PROVISIONED), True),
+        (replace(ORPHAN, status="Available"), False),
+        (replace(ORPHAN, status="Bound", document=PROVISIONED), False),
+        (replace(ORPHAN, presence=Presence.ABSENT), False),
+    ],
+)
+def test_only_an_unclaimed_copy_that_can_get_a_claim_is_worth_keeping(copy, expected):
+    assert bool(copies_of(Listing([], {}, [copy]), replace(LIVE, lineage=Lineage())).worth_keeping) == expected
+
+
+def test_copies_are_ranked_by_claim_data_age_and_place():
+    newest = replace(ORPHAN, lineage=LIVE.lineage)
+    ranked = [
+        newest,
+        replace(TRASHED, lineage=LIVE.lineage),
+        replace(ORPHAN, node="n3"),
+        replace(newest, node="n4", data_id="other"),
+        replace(newest, node="n5", claim="shop/other"),
+    ]
+    listing = Listing([], {"n2": "one of its disks cannot be read"}, elsewhere=ranked[::-1])
+    assert [copy.volume for copy in copies_of(listing, LIVE).others] == ranked

@@ -96,3 +96,47 @@ def test_older_snapshots_and_useless_transfers_are_removed(disk: MemoryFiles) ->
     store.write(META, [])
     store.remove_before(META)
     assert disk.names() == [NAME]
+
+
+def test_a_snapshot_larger_than_one_write_is_whole(disk: MemoryFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("control.raft.snapshots.WRITE_BYTES", 1)
+    store = SnapshotStore(disk)
+    assert store.write(META, CHUNKS) == disk.open(NAME).size()
+    assert list(store.chunks(META)) == CHUNKS
+
+
+@pytest.mark.parametrize(
+    ("offset", "reason"),
+    [(0, "the file header is invalid"), (16, "a checksum does not match"), (-4, "it has 4 chunks instead of 5")],
+)
+def test_damage_is_reported_with_its_place_and_the_remedy(disk: MemoryFiles, offset: int, reason: str) -> None:
+    store = SnapshotStore(disk)
+    size = store.write(META, CHUNKS)
+    disk.flip_bit(NAME, offset)
+    with pytest.raises(LogDamagedError) as damaged:
+        list(store.chunks(store.newest()))
+    assert str(damaged.value) == (
+        f"snapshot memory:{NAME} is damaged at byte {({0: 0, 16: 8, -4: size - 8})[offset]}: {reason}. If the other members "
+        "are healthy, stop this member, move its raft directory aside, remove it from the cluster and add it again."
+    )
+
+
+def test_the_reserve_holds_the_newest_snapshot_and_the_log_and_survives_a_failure(disk: MemoryFiles) -> None:
+    store = SnapshotStore(disk)
+    store.write(SnapshotMeta(3, 1, META.membership), [bytes(999)])
+    size = store.write(META, [])
+    assert store.reserve_space(10)
+    disk.capacity = disk.used
+    assert not store.reserve_space(11)
+    with pytest.raises(OSError, match="No space"):
+        store.write(SnapshotMeta(9, 2, META.membership), CHUNKS)
+    assert disk.open("room-for-snapshot").size() == size + 10
+    store.write(SnapshotMeta(9, 2, META.membership), [b"x"])
+
+
+def test_a_missing_snapshot_is_not_created_by_opening_it(disk: MemoryFiles) -> None:
+    store = SnapshotStore(disk)
+    for read in (store.open, lambda meta: list(store.chunks(meta)), store.check_incoming):
+        with pytest.raises(FileNotFoundError):
+            read(META)
+    assert (store.incoming_size(META), disk.names()) == (0, [])

@@ -367,3 +367,62 @@ def test_zeros_written_ahead_erase_no_frame_and_extend_no_segment(disk: MemoryFi
             wal.save(batch(saved[-1]))
             assert disk.open(newest_segment(disk)).size() == segment_bytes
         disk.crash()
+
+
+def test_a_snapshot_of_a_later_term_takes_away_the_vote_and_is_committed(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    wal.save(batch(*entries_from(1, 3)))
+    wal.snapshots.write(SnapshotMeta(2, 1, FIRST), ())
+    assert reopened(disk)[1].hard_state == HardState(1, "a", 2)
+    wal.snapshots.write(SnapshotMeta(3, 2, FIRST), ())
+    assert reopened(disk)[1] == reopened(disk)[1] == StoredState(HardState(2, "", 3), SnapshotMeta(3, 2, FIRST))
+
+
+def test_a_new_segment_carries_the_vote_when_the_older_ones_are_removed(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    wal.save(batch(*entries_from(1, 2), term=7, vote="é"))
+    wal.snapshots.write(SnapshotMeta(2, 1, FIRST), ())
+    for _ in range(2):
+        wal.roll()
+        wal.compact(2)
+        disk.crash()
+        wal, stored = reopened(disk)
+        assert stored.hard_state == HardState(7, "é", 2)
+
+
+@pytest.mark.parametrize("is_reopened", [False, True])
+def test_a_segment_stays_until_its_last_entry_is_compacted(disk: MemoryFiles, is_reopened: bool) -> None:
+    wal, _ = reopened(disk)
+    wal.save(batch(*entries_from(1, 2)))
+    wal.save(batch())
+    wal.roll()
+    wal = reopened(disk)[0] if is_reopened else wal
+    assert [wal.compact(upto) or wal.long for upto in (1, 2)] == [True, False]
+
+
+def test_a_gap_in_the_entries_is_refused_with_its_place(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    wal.save(batch(*entries_from(1, 2)))
+    offset = end_of_frames(disk)
+    wal.save(batch(*entries_from(4, 1)))
+    with pytest.raises(LogDamagedError) as damaged:
+        reopened(disk)
+    assert str(damaged.value).startswith(
+        f"memory:{newest_segment(disk)}: entry 4 does not follow entry 2 (frame at byte {offset}). "
+    )
+
+
+@pytest.mark.parametrize(("free", "is_tight"), [(2 * SEGMENT, False), (2 * SEGMENT - 1, True)])
+def test_a_disk_is_tight_below_two_free_segments(disk: MemoryFiles, free: int, is_tight: bool) -> None:
+    wal, _ = reopened(disk)
+    disk.capacity = disk.used + free
+    wal.reserve_space()
+    assert wal.tight == is_tight
+
+
+def test_a_closed_log_takes_no_writes(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    wal.close()
+    for write in (wal.roll, lambda: wal.save(batch())):
+        with pytest.raises(OSError, match=r"^the log is closed after a failed write$"):
+            write()

@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.volumes.trashshares import Entry, for_shortage
+from node.volumes.trashshares import Entry, choose, for_reservation, for_shortage, guaranteed
 
 
 @pytest.mark.parametrize(
@@ -17,3 +17,41 @@ from node.volumes.trashshares import Entry, for_shortage
 def test_guaranteed_volumes_are_erased_only_as_needed(sizes, free, erased):
     entries = [Entry(str(age), "shop", size) for age, size in enumerate(sizes)]
     assert "".join(entry.uid for entry in for_shortage(entries, set(entries), free, 200, 100, 10)) == erased
+
+
+def entries_of(text):
+    """Build entries, oldest first, from words such as a30: the namespace and the size."""
+    return [Entry(word, word[0], int(word[1:])) for word in text.split()]
+
+
+def uids(entries):
+    return " ".join(entry.uid for entry in entries)
+
+
+@pytest.mark.parametrize(
+    ("trash", "kept"), [("a30 a80 a70", "a30 a70"), ("a40 a10 b51 b50", "a10 a40 b50"), ("a101", ""), ("", "")]
+)
+def test_each_namespace_keeps_the_newest_volumes_that_fit_its_share(trash, kept):
+    assert uids(sorted(guaranteed(entries_of(trash), 1000))) == kept
+
+
+@pytest.mark.parametrize(
+    ("trash", "last", "missing", "erased"),
+    [
+        ("a0 a1 a2", "", 0, ""),
+        ("a0 a1 a2", "", 1, "a1"),
+        ("a0 a1 a2", "", 2, "a2"),
+        ("a0 a1 a2", "", 9, "a1 a2"),
+        ("a10 a11 b15", "", 11, "b15"),
+        ("a10 a11 b15", "", 25, "a10 b15"),
+        ("a10 a11 b15", "a10 a11", 1, "b15"),
+        ("a1 a2 a9", "", 10, "a1 a9"),
+    ],
+)
+def test_the_largest_namespace_loses_its_oldest_volume_first(trash, last, missing, erased):
+    assert uids(choose(entries_of(trash), missing, set(entries_of(last)))) == erased
+
+
+@pytest.mark.parametrize(("missing", "erased"), [(5, "a5"), (25, "a5 b20"), (26, "")])
+def test_a_reservation_takes_no_other_namespaces_share(missing, erased):
+    assert uids(for_reservation(entries_of("b20 b30 a5"), set(entries_of("b30 a5")), "a", missing)) == erased

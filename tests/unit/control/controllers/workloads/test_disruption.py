@@ -12,6 +12,7 @@ import pytest
 from control.controllers.workloads.disruption import DisruptionController, View, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types.policy import PodDisruptionBudget
+from tests.unit.control.controllers.workloads.intents import DELETING, condition, event, of
 
 
 def budget(status: dict[str, Any] | None = None, **spec: Any) -> PodDisruptionBudget:
@@ -127,3 +128,44 @@ async def test_custom_kind_named_like_a_built_in_one_is_asked_for_its_scale(pod:
     view = await DisruptionController(SimpleNamespace(client=client, cache=cache)).observe(("default", "web"), None)
     assert view is not None
     assert written(view, now)["disruptionsAllowed"] == 1
+
+
+def test_a_new_verdict_keeps_other_conditions_and_the_time_of_the_last_transition(pod: Any, now: dt.datetime) -> None:
+    other = {"type": "Other", "status": "True"}
+    before = condition("DisruptionAllowed True SufficientPods", lastTransitionTime="earlier")
+    web = budget({"conditions": [before, other]}, minAvailable=1)
+    current = {"message": "", "observedGeneration": 1}
+    assert written(View(web, (pod("a"), pod("b"))), now)["conditions"] == [other, before | current]
+    insufficient = condition("DisruptionAllowed False InsufficientPods") | current
+    assert written(View(web, (pod("a"),)), now)["conditions"] == [other, insufficient]
+
+
+def test_an_unknown_size_is_reported_once_and_does_not_count_as_observed(pod: Any, now: dt.datetime) -> None:
+    web, pods = budget(minAvailable="1%"), (pod("a", owner=SimpleNamespace(KIND="Job", name="j", uid="j")),)
+    message = (
+        'found no controllers for pod "a": Job j does not exist or has no scale subresource. Exclude the pod from the '
+        "selector, or set minAvailable to an integer"
+    )
+    conditions = [condition(f"DisruptionAllowed False SyncFailed {message}", observedGeneration=0)]
+    status = {"disruptionsAllowed": 0, "conditions": conditions}
+    assert reconcile(View(web, pods), now).intents == (
+        Patch.of(web, {"status": status}, subresource="status", if_unchanged=True),
+        event(web, f"Warning CalculateExpectedPodCountFailed {message}"),
+    )
+    assert reconcile(View(budget(status, minAvailable="1%"), pods), now).intents == ()
+
+
+def test_unmanaged_pods_and_evictions_without_effect_get_warnings(pod: Any, replica_set: Any, now: dt.datetime) -> None:
+    evicted = {"leaving": "2026-01-01T11:59:59Z", "a": "2026-01-01T11:00:00Z", "b": "2026-01-01T11:58:01Z"}
+    web, rs = budget({"disruptedPods": evicted}, minAvailable="34%"), replica_set()
+    pods = (pod("a"), pod("b", owner=rs), pod("leaving", owner=rs, meta=dict(DELETING)))
+    view = View(web, pods, {rs.uid: 3}, {one.uid: rs.uid for one in pods[1:]})
+    assert of(reconcile(view, now), RecordEvent) == [
+        event(pods[0], "Warning NotDeleted Pod was expected by PDB to be deleted but it wasn't"),
+        event(
+            web,
+            "Warning UnmanagedPods Pods selected by this PodDisruptionBudget (selector: web) were found to be unmanaged: a",
+        ),
+    ]
+    status = written(view, now)
+    assert (status["desiredHealthy"], status["disruptedPods"]) == (2, {"leaving": None, "a": None, "b": evicted["b"]})

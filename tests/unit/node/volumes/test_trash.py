@@ -1,0 +1,296 @@
+"""The node's trash on real directories, with a made-up disk size: what it erases, when, and what it reports."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from unittest.mock import Mock
+
+import pytest
+
+from node.host import mounts
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import lineage, provisioned, replaced, trashfiles
+from node.volumes.room import FREEING_S, STALLED_S, Room
+from node.volumes.trash import TICK_S, Trash
+from steersman.clock import ManualClock
+from steersman.types import Namespace
+from steersman.v1 import node_pb2
+from steersman_common import localvolumes as local
+from steersman_common.lineage import Lineage
+from steersman_common.trash import TrashedVolume
+
+MIB = 1 << 20
+CLAIM = {"kind": "PersistentVolumeClaim", "namespace": "shop", "name": "db", "uid": "c"}
+ERASING = {"deletionTimestamp": "now"}
+ABOUT = "Volume pvc-1 of the deleted claim shop/db"
+
+
+class Host:
+    """A disk of 1000 MiB and 1000 inodes, with an eviction threshold of 100 and a margin of 50 for each."""
+
+    def __init__(self, directory, monkeypatch):
+        self.parent, self.notes = directory / "volumes", directory / "notes"
+        self.parent.mkdir()
+        self.notes.mkdir()
+        self.device = self.parent.stat().st_dev
+        self.free_mib = self.free_inodes = 500
+        self.sizes, self.trashed, self.volumes, self.sent = {}, {}, {}, []
+        self.events, self.clock, self._tick = Mock(), ManualClock(), asyncio.Event()
+        monkeypatch.setattr(os, "statvfs", self._statvfs)
+        monkeypatch.setattr(mounts, "unmount", lambda _: None)
+        monkeypatch.setattr(
+            trashfiles, "usage", lambda trashed: (self.sizes[trashed.name] * MIB, self.sizes[trashed.name])
+        )
+        room = Room(lambda _: (100 * MIB, 100), self.trashed, self.notes, self.clock)
+        namespaces = {"shop": Namespace.from_dict({"metadata": {"uid": "shop-uid"}})}
+        parts = (self.notes, room, self.sent.append, self.events, self._in_thread, self.clock, self._sleep)
+        self.trash = Trash(self.trashed, self.volumes, namespaces, *parts)
+
+    def _statvfs(self, _path):
+        freed = sum(size for name, size in self.sizes.items() if name not in self.names())
+        blocks, inodes = self.free_mib + freed, self.free_inodes + freed
+        return os.statvfs_result((MIB, MIB, 1000, blocks, blocks, 1000, inodes, inodes, 0, 255))
+
+    async def _in_thread(self, function, *arguments):
+        return function(*arguments)
+
+    async def _sleep(self, seconds):
+        if seconds == TICK_S:
+            await self._tick.wait()
+
+    async def tick(self, seconds=TICK_S):
+        """Let the trash work once, and return its reports."""
+        self.sent.clear()
+        self.clock.advance(seconds)
+        self._tick.set()
+        self._tick.clear()
+        for _ in range(5):
+            await asyncio.sleep(0)
+        return [getattr(message, message.WhichOneof(message.DESCRIPTOR.oneofs[0].name)) for message in self.sent]
+
+    def volume(self, name="pvc-1", annotations=None, **spec):
+        usual = {
+            "local": {"path": str(self.parent / name)},
+            "persistentVolumeReclaimPolicy": "Delete",
+            "claimRef": CLAIM,
+        }
+        annotations = {local.PROVISIONED_BY: local.PROVISIONER, local.LAYOUT: local.DIRECTORY} | (annotations or {})
+        return PersistentVolume.from_dict(
+            {"metadata": {"name": name, "annotations": annotations}, "spec": usual | spec}
+        )
+
+    def write(self, name="pvc-1", **description):
+        (self.parent / name).mkdir()
+        provisioned.description_of(self.parent / name).write_text(json.dumps({"uid": name} | description))
+
+    def delete(self, name="pvc-1", size=60, namespace="shop", metadata=None, **description):
+        """Put a volume with data into the trash. The names give the order of deletion."""
+        self.write(name, **description)
+        self.sizes[name] = size
+        self.record(name, namespace, metadata)
+
+    def record(self, name="pvc-1", namespace="shop", metadata=None):
+        usual = {
+            "name": name,
+            "uid": name,
+            "resourceVersion": "9",
+            "creationTimestamp": name,
+            "finalizers": [local.FINALIZER],
+        }
+        spec = {
+            "volumeUID": name,
+            "namespace": namespace,
+            "namespaceUID": f"{namespace}-uid",
+            "volume": self.volume(name).to_dict(),
+        }
+        self.trashed[name] = TrashedVolume.from_dict({"metadata": usual | (metadata or {}), "spec": spec})
+
+    def names(self):
+        return sorted(path.name for path in self.parent.glob("pvc-*"))
+
+    def warnings(self):
+        assert all(call.kwargs == {"warning": True} for call in self.events.mock_calls)
+        return [" ".join(call.args) for call in self.events.node.call_args_list]
+
+
+@pytest.fixture
+async def host(tmp_path, monkeypatch):
+    one = Host(tmp_path, monkeypatch)
+    task = asyncio.create_task(one.trash.run())
+    yield one
+    assert task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+
+
+def erasure(name="pvc-1", *, erased):
+    return node_pb2.TrashErasure(name=name, revision=9, erased=erased)
+
+
+async def test_an_erasure_is_reported_until_its_record_is_gone(host):
+    host.delete(metadata=ERASING)
+    assert await host.tick() == await host.tick() == [erasure(erased=True)]
+    assert (list(host.parent.iterdir()), host.warnings()) == ([], [])
+    assert host.trash.paths() == {str(host.parent / "pvc-1")}
+    host.trashed.clear()
+    assert await host.tick() == []
+
+
+@pytest.mark.parametrize("user", ["a restore", "a volume"])
+async def test_data_that_is_wanted_again_is_not_erased(host, user):
+    host.delete(metadata=ERASING | ({"finalizers": []} if user == "a restore" else {}))
+    host.volumes["other"] = host.volume("other", local=None, nfs={})
+    if user == "a volume":
+        host.volumes["pvc-2"] = host.volume("pvc-2", local={"path": f"{host.parent}/pvc-1/"})
+    assert (await host.tick(), host.names()) == ([], ["pvc-1"])
+
+
+@pytest.mark.parametrize("namespace", ["shop", "earlier"])
+async def test_a_newer_volumes_data_stays_and_only_the_same_namespace_hears_of_it(host, namespace):
+    host.delete(namespace=namespace, metadata=ERASING, uid="newer")
+    assert (await host.tick(), host.names()) == ([erasure(erased=True)], ["pvc-1"])
+    message = f"{ABOUT} left the trash, but nothing was erased: a newer PersistentVolume has used its data"
+    assert host.warnings() == [f"TrashNotErased {message}"]
+    assert [call.args for call in host.events.about.call_args_list] == [(CLAIM, "TrashNotErased", message)] * (
+        namespace == "shop"
+    )
+
+
+async def test_data_that_is_missing_is_not_said_to_be_erased(host):
+    host.record(metadata=ERASING)
+    await host.tick()
+    assert host.warnings()[0].endswith(
+        f"there is no data at {host.parent}/pvc-1, perhaps because its disk was replaced"
+    )
+
+
+async def test_a_failure_is_reported_once_and_retried_after_a_pause(host, monkeypatch):
+    host.delete(metadata=ERASING)
+    erase = Mock(side_effect=[OSError("busy"), OSError("busy"), ""])
+    monkeypatch.setattr(trashfiles, "erase", erase)
+    reports = [await host.tick(seconds) for seconds in (1, provisioned.RETRY_S - 1, 1, provisioned.RETRY_S)]
+    assert reports == [[], [], [], [erasure(erased=True)]]
+    assert host.warnings() == [f"TrashFailed {ABOUT} in the trash cannot be cleaned up, will retry: busy"]
+
+
+@pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
+@pytest.mark.parametrize(("free", "left"), [(150, "123"), (149, "23"), (90, "23"), (89, "3"), (50, "3")])
+async def test_a_low_disk_loses_its_oldest_trash_but_not_the_namespaces_share(host, resource, free, left):
+    for name in ("pvc-3", "pvc-1", "pvc-2"):
+        host.delete(name)
+    setattr(host, resource, free)
+    await host.tick()
+    assert "".join(name[-1] for name in host.names()) == left
+
+
+async def test_an_early_erasure_is_requested_first_and_recorded_with_its_size(host):
+    host.delete(size=101)
+    host.free_mib = 149
+    assert await host.tick() == [erasure(erased=False)] * 2
+    assert host.warnings() == [
+        f"TrashErasedEarly {ABOUT} was erased from the trash to free disk space: 101.0 MiB and 102 inodes"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("answer", "left"), [(ERASING, []), ({"finalizers": []}, ["pvc-1"]), ({"labels": {"a": "b"}}, ["pvc-1"])]
+)
+async def test_the_control_planes_answer_decides_an_early_erasure(host, answer, left):
+    host.delete(size=101)
+    host.free_mib = 149
+    host.trash._send = lambda _: host.record(metadata=answer)
+    await host.tick()
+    assert (host.names(), len(host.warnings())) == (left, 0 if left else 1)
+
+
+async def test_data_of_an_unknown_volume_is_not_erased_without_an_answer(host):
+    host.delete(size=101, uid="")
+    host.free_mib = 149
+    await host.tick()
+    assert host.names() == ["pvc-1"]
+    assert host.warnings()[0].endswith("will retry: the control plane has not confirmed its erasure")
+
+
+@pytest.mark.parametrize(
+    ("size_mib", "namespace", "left"), [(500, "shop", 1), (501, "shop", 0), (501, "other", 1), (561, "shop", 1)]
+)
+async def test_a_reservation_takes_its_own_namespaces_trash_if_that_is_enough(host, size_mib, namespace, left):
+    host.delete()
+    host.volumes["new"] = host.volume("new", {local.SIZE: local.RESERVED}, claimRef={"namespace": namespace})
+    with provisioned.image_of(host.volumes["new"]).open("wb") as image:
+        image.truncate(size_mib * MIB)
+    await host.tick()
+    assert len(host.names()) == left
+
+
+async def test_evictions_wait_only_for_trash_that_can_free_enough(host):
+    host.delete()
+    assert host.trash.can_free(host.device, False, 999 * MIB)  # not measured yet
+    host.free_mib = 149
+    await host.tick()
+    assert [host.trash.can_free(host.device, False, missing * MIB) for missing in (59, 60)] == [True, False]
+    assert host.trash.can_free(host.device, True, 999)  # its inodes are not within a share
+    assert not host.trash.can_free(host.device + 1, False)
+    host.clock.advance(STALLED_S)
+    assert not host.trash.can_free(host.device, False)
+
+
+async def test_evictions_wait_while_the_file_system_frees_erased_blocks(host):
+    host.delete()
+    await host.tick()
+    host.record(metadata=ERASING)
+    await host.tick()
+    assert host.trash.can_free(host.device, False)
+    host.clock.advance(FREEING_S)
+    assert not host.trash.can_free(host.device, False)
+
+
+async def test_replaced_data_is_reported_at_growing_intervals_until_it_is_known(host):
+    host.write(lineage={"versions": ["a"]}, claim="shop/db")
+    await host.tick()
+    place = replaced.new_place(host.volume(), host.notes)
+    (host.parent / "pvc-1").rename(place)
+    uid = place.name.removeprefix("pvc-")
+    assert provisioned.read_description(place) == {
+        "uid": uid,
+        "volumeMode": "Filesystem",
+        "claim": "shop/db",
+        "lineage": {"versions": ["a"]},
+    }
+    assert await host.tick() == []
+    host.trash.collect_replaced()
+    report = node_pb2.ReplacedData(volume="pvc-1", uid=uid, data_id="pvc-1", claim_uid="c")
+    assert [await host.tick(seconds) for seconds in (90, 29, 1)] == [[report], [], [report]]
+    host.volumes[place.name] = host.volume(place.name)
+    assert (await host.tick(999), list(host.notes.glob(".replaced-*"))) == ([], [])
+
+
+async def test_a_note_without_data_or_that_is_damaged_is_dropped(host):
+    replaced.new_place(host.volume(), host.notes)
+    for name in "ab":
+        (host.notes / f".replaced-{name}").write_text("{")
+    assert (replaced.unreported(host.notes, ()), list(host.notes.iterdir())) == ([], [])
+
+
+def recorded(host):
+    return lineage.lineage_in(provisioned.read_description(host.parent / "pvc-1"))
+
+
+@pytest.mark.parametrize(
+    ("versions", "annotations", "expected"),
+    [(["a"], {}, Lineage(("a",), changed=True)), ([], {}, Lineage()), (["a"], {local.LOSS_ACCEPTED: "x"}, Lineage())],
+)
+async def test_a_pod_that_may_write_changes_the_lineage(host, versions, annotations, expected):
+    host.write(lineage={"versions": versions})
+    lineage.before_write(host.volume(annotations=annotations))
+    assert recorded(host) == expected
+
+
+@pytest.mark.parametrize("in_use", [False, True])
+async def test_a_copy_and_its_original_share_a_new_version(host, in_use):
+    assert lineage.before_copy(host.volume(), in_use=in_use) == Lineage()  # nothing can record it
+    host.write(lineage={"versions": ["a"]})
+    copy = lineage.before_copy(host.volume(), in_use=in_use)
+    assert (copy.versions[0], len(copy.versions), copy.changed) == ("a", 2, False)
+    assert recorded(host) == Lineage(copy.versions, changed=in_use)
