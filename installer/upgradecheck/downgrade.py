@@ -13,6 +13,7 @@ from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Pod, Service
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common import foreign, nodebalancer, trash, versions
+from steersman_common.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.checks.findings import Status
 from steersman_common.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.foreign.values import TRAEFIK_CLASS
@@ -64,16 +65,10 @@ async def _container_options(client: AsyncClient, _settings: Namespace) -> Async
             yield f"{label('pod', pod)} would lose the effect of {', '.join(keys)} when its container next starts"
 
 
-async def _file_key_refs(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+async def _agent_feature(feature: Feature, client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
     for pod in await client.list(Pod):
-        names = [
-            variable.name
-            for container in (*pod.spec.init_containers, *pod.spec.containers)
-            for variable in container.env
-            if variable.value_from is not None and variable.value_from.file_key_ref is not None
-        ]
-        if names and not pod.finished:
-            yield f"{label('pod', pod)} would get an empty value for {', '.join(names)} when its container next starts"
+        if not pod.finished and feature in features_of(pod.spec.to_dict()):
+            yield f"{label('pod', pod)} would lose the effect of {feature.name} when its container next starts"
 
 
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -89,11 +84,18 @@ CHECKS: Final = {
     "volume-trash": (_trash, "restore or erase the trashed volumes, and run `steer volume trash --period 0`"),
     "ipv6": (_ipv6, "IPv6 cannot be turned off, so keep this release or restore a backup from before IPv6"),
     "container-options": (_container_options, "stop these Compose services, or remove the keys and run `up`"),
-    "file-key-ref": (_file_key_refs, "take these variables from a ConfigMap or a Secret instead of `fileKeyRef`"),
+    **{
+        feature.check: (
+            partial(_agent_feature, feature),
+            f"replace these pods with ones that do not use `{feature.name}`",
+        )
+        for feature in FEATURES
+    },
 }
-SINCE: Final = {name: default.since for name, default in DEFAULTS.items()} | {
+SINCE: Final = {
+    **{name: default.since for name, default in DEFAULTS.items()},
+    **{feature.check: feature.since for feature in FEATURES},
     "container-options": RECENT_SINCE,
-    "file-key-ref": "0.6.0",
     "ipv6": "0.4.0",
 }
 

@@ -128,4 +128,4 @@ async def test_a_pod_with_variables_from_a_file_stops_a_rollback_whatever_the_de
     client.get.return_value = Namespace()
     report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.5.0"), [])
     assert report.errors == ["file-key-ref"]
-    assert "empty value for TOKEN" in report.findings[0].objects[0]
+    assert "would lose the effect of fileKeyRef" in report.findings[0].objects[0]
