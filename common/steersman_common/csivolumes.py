@@ -1,8 +1,11 @@
-"""Kubernetes' naming conventions for CSI volumes, shared by the control plane and the nodes."""
+"""The names of CSI volumes and their attachments, shared by the control plane and the nodes."""
 
 from __future__ import annotations
 
 import hashlib
+from typing import Final
+
+DETACHING: Final = "steersman.io/detaching"  # annotates a VolumeAttachment that may be deleted: do not mount its volume
 
 
 def attachment_name(driver: str, handle: str, node: str) -> str:

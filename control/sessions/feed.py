@@ -26,6 +26,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final
@@ -207,6 +208,15 @@ class Feeds:
                 self._progress_timer.at(asyncio.get_running_loop().time() + PROGRESS_DELAY_S)
                 await cache.reached(revision)
 
+    async def attachments_reached(self, revision: int) -> None:
+        """Wait until every change to a VolumeAttachment up to a revision is marked in the feeds."""
+        while self.attachments.revision < revision:
+            # Ask repeatedly, because this member's store may not have the revision yet.
+            self._progress_timer.at(asyncio.get_running_loop().time() + PROGRESS_DELAY_S)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(2 * PROGRESS_DELAY_S):
+                    await self.attachments.reached(revision)
+
     @property
     def revision(self) -> int:
         """The newest revision that any cache has seen."""
@@ -224,10 +234,10 @@ class Feeds:
         namespace, slash, name = key.rpartition("/")
         return self._caches[kind].get(namespace if slash else "", name)
 
-    def is_newest(self, pod: PodDocument) -> bool:
-        """Return whether the cached pod is the latest version in the store."""
-        stored = self._store.peek(key_prefix(PodDocument) + pod.key)
-        return stored is not None and stored.mod_revision == pod.metadata.revision
+    def is_newest(self, cached: PodDocument | NodeDocument) -> bool:
+        """Return whether a cached object is the latest version in the store."""
+        stored = self._store.peek(key_prefix(type(cached)) + cached.key)
+        return stored is not None and stored.mod_revision == cached.metadata.revision
 
     def open(self, node: str, *, takes_packed: bool = False) -> Feed:
         """Create the feed for a new session, with every object that the node needs marked."""

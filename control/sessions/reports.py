@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -104,6 +105,7 @@ class StatusWriter:
         self._waiting: list[_Intent] = []
         self._batch_size = MAX_WRITES  # halved after a timeout, so that a slow member still makes progress
         self._written: set[str] = set()  # UIDs of the pods whose status is in the current batch
+        self._node_statuses: Counter[str] = Counter()  # by node: the number of its newest status
         self._has_follow_ups = False  # the next batch continues a report, so it does not wait for more reports
         self._ready = asyncio.Event()
         self.drivers = NodeDrivers(client, feeds, sleep)
@@ -121,7 +123,9 @@ class StatusWriter:
         ]
         intents += [self._pod_deletion(node, status, pending) for status in report.pods if status.terminated]
         if report.node_status_json:
-            intents.append(_Intent(partial(self._node_status_write, node, report.node_status_json), pending))
+            self._node_statuses[node] += 1
+            build = partial(self._node_status_write, node, report.node_status_json, self._node_statuses[node], pending)
+            intents.append(_Intent(build, pending))
         intents += [_Intent(_EventWrite(node, document), pending) for document in report.events_json]
         intents += [_Intent(partial(self._expansion_write, node, claim), pending) for claim in report.grown_claims]
         intents += [_Intent(partial(self._expansion_write, node, claim), pending) for claim in report.expansions]
@@ -272,11 +276,15 @@ class StatusWriter:
 
         return _Intent(partial(self._pod_status_write, node, status), pending, then=_Intent(remove, pending))
 
-    def _node_status_write(self, node: str, status_json: bytes) -> Write | None:
+    def _node_status_write(self, node: str, status_json: bytes, number: int, pending: _PendingReport) -> Write | None:
+        """Build the update of a Node's status. It must be stored by the acknowledged revision: mounts depend on that."""
+        if number != self._node_statuses[node]:
+            return None  # it is from an ended session, and could overwrite the next session's status
         cached_node = self._feeds.nodes.get("", node)
         if cached_node is None:
             raise not_found("nodes", node)
-        return node_status_request(node, cached_node, status_json)
+        pending.revision = max(pending.revision, cached_node.metadata.revision)  # in case nothing is written
+        return node_status_request(node, cached_node, status_json, is_stale=not self._feeds.is_newest(cached_node))
 
     def _expansion_write(self, node: str, claim: ExpansionReport) -> Write | None:
         """Build the update of a claim's status, from the report of a node that expands its volume."""
@@ -353,10 +361,13 @@ class _EventWrite:
         )
 
 
-def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes) -> pb.UpdateRequest | None:
+def node_status_request(
+    node: str, cached_node: NodeDocument, status_json: bytes, *, is_stale: bool = False
+) -> pb.UpdateRequest | None:
     """Build the update of a Node's status from its agent's report, or return None if nothing has changed.
 
     Conditions that other components own are kept. So are extended resources, which have a domain in their name.
+    A Node that `is_stale` cannot show that nothing has changed, so it gets an update, which will conflict.
     """
     reported: dict[str, Any] = msgspec.json.decode(status_json)
     body: dict[str, Any] = msgspec.json.decode(cached_node.raw)
@@ -373,7 +384,8 @@ def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes
     body["status"] = {**old, **reported, "conditions": [*agent_conditions, *foreign]}
     if not body["status"].get("volumesInUse"):
         body["status"].pop("volumesInUse", None)  # the store omits an empty list
-    if fields == old_fields and _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
+    is_unchanged = fields == old_fields and _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old)
+    if is_unchanged and not is_stale:
         return None
     return pb.UpdateRequest(
         object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=agent_options(node, 0)

@@ -80,6 +80,7 @@ class Session:
         self.problem: ApiError | None = None
         self._pending = asyncio.Event()  # wakes `write`, which replaces it with the feed's event
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
+        self._volume_acks: asyncio.Queue[node_pb2.GatewayMessage] = asyncio.Queue()  # for `release_volume_acks`
         self._after_changes: list[node_pb2.GatewayMessage] = []  # acknowledgements that must not overtake the feed
         self._heartbeat: node_pb2.AgentMessage | None = None  # the latest heartbeat, until it is acknowledged
         self._reports: dict[int, node_pb2.AgentMessage] = {}  # by sequence, until they are acknowledged
@@ -113,12 +114,21 @@ class Session:
             case "status_ack":
                 report = self._reports.pop(message.status_ack.sequence, None)
                 if report is not None and CSI_VOLUME in report.status.node_status_json:
-                    # The agent mounts a volume after this answer, so it must have seen a detach that began earlier.
-                    self._after_changes.append(message)
-                    self._pending.set()
+                    self._volume_acks.put_nowait(message)
                     return
         self._urgent.append(message)
         self._pending.set()
+
+    async def release_volume_acks(self, feeds: Feeds) -> None:
+        """Queue the acknowledgements of CSI volumes in use behind earlier changes to attachments, until cancelled.
+
+        The agent mounts a volume after this answer, so it must have seen a detach that began before its report was stored.
+        """
+        while True:
+            message = await self._volume_acks.get()
+            await feeds.attachments_reached(message.status_ack.revision)
+            self._after_changes.append(message)
+            self._pending.set()
 
     def end(self, problem: ApiError) -> None:
         self.problem = self.problem or problem
@@ -212,7 +222,11 @@ class Sessions:
         self._sessions[node] = session
         log.info("node %s opened a session (agent %s)", node, session.hello.agent_version)
         writing = asyncio.create_task(session.write(feed, context))
-        others = [asyncio.create_task(self._read(session, context)), asyncio.create_task(session.ended())]
+        others = [
+            asyncio.create_task(self._read(session, context)),
+            asyncio.create_task(session.release_volume_acks(self._feeds)),
+            asyncio.create_task(session.ended()),
+        ]
         try:
             done, _ = await asyncio.wait((writing, *others), return_when=asyncio.FIRST_COMPLETED)
             if session.problem is not None:

@@ -17,7 +17,7 @@ from steersman.v1 import node_pb2
 
 URGENT_WINDOW_S = 0.015  # for readiness changes and exits: batches simultaneous changes without a visible delay
 PLAIN_WINDOW_S = 0.25  # for intermediate states, which are usually replaced before anyone reads them
-FULL_STORE_WINDOW_S = 5.0  # replaces the plain window while the store has no space for reports
+REFUSED_WINDOW_S = 5.0  # replaces the plain window while the store is full, or the node's status is refused
 EVENT_WINDOW_S = 1.0  # events are not urgent, and larger batches cost less
 MAX_EVENTS = 200  # the most events in one report
 MAX_QUEUED_EVENTS = 2_000  # beyond this many unsent events, the oldest are dropped
@@ -56,7 +56,7 @@ class Reporter:
         self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
         self._in_flight: node_pb2.StatusReport | None = None
         self._unacknowledged: dict[str, tuple[bytes, bool]] = {}  # the pods of that report that still exist
-        self._is_store_full = False
+        self._was_refused = False
         self._can_send = asyncio.Event()
         self._can_send.set()
         self._sequence = 0
@@ -129,7 +129,10 @@ class Reporter:
             self.changed(uid, urgent=True)
 
     def acknowledged(self, ack: node_pb2.StatusAck) -> None:
-        """Handle the acknowledgement of a report. The report is queued again if the store was full."""
+        """Handle the acknowledgement of a report. The report is queued again if the store was full.
+
+        An error does not say which write it is about. After any error, the node's status is therefore sent again.
+        """
         if ack.sequence == self._events_in_flight[0]:
             self._events_in_flight = (0, [])
             self._events_ready.set()
@@ -138,12 +141,18 @@ class Reporter:
             return
         self._in_flight = None
         self._can_send.set()
-        self._is_store_full = any(error.reason == "InsufficientStorage" for error in ack.errors)
-        if self._is_store_full:
+        self._was_refused = any(error.reason == "InsufficientStorage" for error in ack.errors)
+        if self._was_refused:
             self._requeue(report)
             return
         self._acknowledged.update(self._unacknowledged)
-        if report.node_status_json:
+        if not report.node_status_json:
+            return
+        if ack.errors:
+            self._was_refused = not report.pods  # errors about pods are common, and no reason to wait
+            self._node_status = self._node_status or report.node_status_json
+            self._has_changes.set()
+        else:
             self.on_node_acknowledged(report.node_status_json)
 
     def _requeue(self, report: node_pb2.StatusReport) -> None:
@@ -181,7 +190,7 @@ class Reporter:
     async def _gather(self) -> None:
         """Wait briefly for more changes."""
         if not self._urgent.is_set():
-            plain = asyncio.ensure_future(self._sleep(FULL_STORE_WINDOW_S if self._is_store_full else PLAIN_WINDOW_S))
+            plain = asyncio.ensure_future(self._sleep(REFUSED_WINDOW_S if self._was_refused else PLAIN_WINDOW_S))
             urgent = asyncio.ensure_future(self._urgent.wait())
             await asyncio.wait({plain, urgent}, return_when=asyncio.FIRST_COMPLETED)
             plain.cancel()

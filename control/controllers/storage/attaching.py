@@ -4,6 +4,14 @@ A volume is detached when no pod on the node needs it, and the node reports that
 unreachable node are unknown. Its volumes stay attached until an administrator marks it out of service, or until six
 minutes after its pods were force-deleted. A volume that only one node may use is detached from the old node before it is
 attached to the new one. Source: Kubernetes' attach/detach controller.
+
+A node may begin to use a volume just after the controller has read its status. So each side writes before it reads:
+
+    controller:  annotate the attachment as DETACHING ─► read `volumesInUse` ─► delete that version of the attachment
+    agent:       add the volume to `volumesInUse` ─► read the attachment ─► mount, unless it is annotated or deleted
+
+At least one side sees the other's write. The annotation is removed if a pod needs the volume again. It has the role of
+removing a volume from a node's `volumesAttached` in Kubernetes.
 """
 
 from __future__ import annotations
@@ -17,7 +25,7 @@ from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
 from control.scheduler.volumes import SHARED_MODES
 from control.views.kinds import Pod
 from steersman._reconciliation.events import reference
-from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Plan, RecordEvent, Result
+from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Patch, Plan, RecordEvent, Result
 from steersman.clock import parse_time
 from steersman.types import Node
 from steersman.types.storage import (
@@ -26,7 +34,7 @@ from steersman.types.storage import (
     PersistentVolume,
     VolumeAttachment,
 )
-from steersman_common.csivolumes import attachment_name
+from steersman_common.csivolumes import DETACHING, attachment_name
 
 FORCE_S: Final = 360.0  # after this time, an unneeded volume is detached from an unready node even if it is mounted
 ATTACH_TIMEOUT_S: Final = 120.0  # after this time without an answer from the attacher, the waiting pods get an event
@@ -41,7 +49,7 @@ class View:
         driver: None if there is no CSIDriver object. The volume then requires attaching.
         pods: the pods that use the volume, by node.
         attachments: the attachments that this controller created, by node. Users' attachments are left alone.
-        nodes: the nodes of unneeded attachments, read from the API instead of the cache.
+        nodes: the nodes of unneeded attachments, read from the API, and later than `attachments`.
         idle: when each attachment became unneeded, by node.
         status_changed: the nodes whose attachment has a new status from the driver.
         volumes_by_node: the PersistentVolume that a node's pods use. It defaults to `volume`.
@@ -65,9 +73,10 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         if node in view.status_changed:
             _record_outcome(view, attachment, plan)
         if node in needed:
+            _cancel_detach(attachment, plan)
             _record_silence(view, attachment, now, plan)
         elif not attachment.deleting and _may_detach(view, attachment, now, plan):
-            plan.add(Delete.of(attachment), f"no pod on {node} needs {attachment.spec.source.persistent_volume_name}")
+            _detach(attachment, plan)
     for node in sorted(needed - view.attachments.keys()):
         volume = view.volumes_by_node.get(node, view.volume)
         assert volume is not None
@@ -107,6 +116,21 @@ def _may_detach(view: View, attachment: VolumeAttachment, now: dt.datetime, plan
     if remaining_s > 0:
         plan.again(remaining_s)
     return remaining_s <= 0
+
+
+def _detach(attachment: VolumeAttachment, plan: Plan) -> None:
+    """Take the next of the two steps of a detach."""
+    reason = f"no pod on {attachment.spec.node_name} needs {attachment.spec.source.persistent_volume_name}"
+    if DETACHING in attachment.metadata.annotations:
+        plan.add(Delete.of(attachment, revision=attachment.metadata.revision), reason)
+    else:
+        plan.add(Patch.of(attachment, {"metadata": {"annotations": {DETACHING: "true"}}}), reason)
+
+
+def _cancel_detach(attachment: VolumeAttachment, plan: Plan) -> None:
+    if DETACHING in attachment.metadata.annotations and not attachment.deleting:
+        reason = f"pods on {attachment.spec.node_name} need {attachment.spec.source.persistent_volume_name} again"
+        plan.add(Patch.of(attachment, {"metadata": {"annotations": {DETACHING: None}}}), reason)
 
 
 def _attachment(volume: PersistentVolume, source: CSIVolumeSource, node: str) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Manages the CSI drivers on this node, and reports the drivers and the volumes in use to the control plane.
 
 An attached volume is mounted only after the node's status lists it as in use, which keeps the control plane from
-detaching it.
+detaching it. `control.controllers.storage.attaching` describes the protocol.
 """
 
 from __future__ import annotations

@@ -32,6 +32,7 @@ from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver
+from steersman_common.csivolumes import DETACHING
 
 TOKEN_S: Final = 3600  # the token lifetime if a driver's request sets no expirationSeconds
 RESOURCE_EXHAUSTED: Final = grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
@@ -117,8 +118,10 @@ class CSIPlugin(VolumePlugin):
         self._check_attached(publish, driver, csi_driver)  # a detach may have begun before the announcement
 
     def _check_attached(self, publish: PublishRequest, driver: Driver, csi_driver: CSIDriver | None) -> None:
-        """Raise NotReadyYetError unless a volume is attached to this node."""
+        """Raise NotReadyYetError unless a volume is attached to this node, and no detach has begun."""
         attachment = request.attachment(publish, self._agent.node)
+        if attachment is not None and DETACHING in attachment.metadata.annotations:
+            raise NotReadyYetError(f'volume "{publish.name}" is being detached from this node')
         if attachment is not None and attachment.status.attached:
             return
         message = f'volume "{publish.name}" is not attached to this node yet'

@@ -7,6 +7,8 @@ import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -41,6 +43,7 @@ class Cluster:
         self.sidecars = Sidecars(self.client, self.storage)
         self.agents = [Agent(name, root / name, self.storage, self.client, self.feeds, self.writer) for name in NODES]
         self.leader: list[asyncio.Task[None]] = []
+        self._is_stalled = False
 
     def agent_at(self, path: Path | str) -> Agent:
         return next(agent for agent in self.agents if Path(path).is_relative_to(agent.root))
@@ -88,7 +91,7 @@ class Cluster:
         """Power the lost node on, once its volumes are detached. Its agent starts from the state that it had."""
         for name in list(self.storage.fenced):
             fault_rate, self.storage.fault_rate = self.storage.fault_rate, 0.0
-            for step in (self.reconcile, self.sidecars.attach):
+            for step in (self.reconcile, self.reconcile, self.sidecars.attach):  # mark, delete, detach
                 await self.take(step)
             self.storage.fault_rate = fault_rate
             self.storage.log.append(f"{name} returns")
@@ -96,10 +99,38 @@ class Cluster:
             self.storage.fenced.remove(name)
 
     async def reconcile(self) -> None:
+        if self._is_stalled:
+            return
         self.plane.clock.advance(1.0)
         for runtime in self._controllers.runtimes:
             if runtime.name in (attachdetach.NAME, persistentvolumes.NAME):
                 await runtime.round()
+
+    @asynccontextmanager
+    async def stalled(self) -> AsyncIterator[None]:
+        """Let the controllers do nothing during the block."""
+        self._is_stalled = True
+        yield
+        self._is_stalled = False
+
+    @asynccontextmanager
+    async def slow_round(self) -> AsyncIterator[None]:
+        """Let the attach/detach controller decide before the block, and write after it."""
+        (runtime,) = (runtime for runtime in self._controllers.runtimes if runtime.name == attachdetach.NAME)
+        execute, may_write = runtime._execute, asyncio.Event()
+
+        async def execute_late(writes: Any) -> Any:
+            await may_write.wait()
+            return await execute(writes)
+
+        with patch.object(runtime, "_execute", execute_late):
+            round_ = asyncio.create_task(runtime.round())
+            await self.take(lambda: asyncio.sleep(0))
+            async with self.stalled():
+                yield
+            self.storage.log.append("the controller's delayed writes arrive")
+            may_write.set()
+            await round_
 
     async def take(self, step: Step) -> None:
         """Take one step, and restart the agents that were killed in it."""

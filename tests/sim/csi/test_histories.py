@@ -8,7 +8,8 @@ start, expansions finish or say why they cannot, and deleting everything leaves 
 `STEERSMAN_CSI_HISTORIES=2000` runs as many histories, and `STEERSMAN_FIRST_SEED` is the seed of the first.
 
 The histories have no threads, no scheduler, and no node that keeps running while it is cut off. A write reaches the
-controllers' caches before the next step, and a controller's round is one step.
+controllers' caches before the next step, and a controller's round is one step, except while pods are replaced during a
+detach.
 """
 
 from __future__ import annotations
@@ -149,15 +150,32 @@ class History:
             if claim.is_expandable and stored.status.phase == "Bound":
                 await self.user.request(claim, LARGEST_GIB)
 
+    async def replace_pods_during_a_detach(self) -> None:
+        """Start the pods again on their nodes, between a decision of the controller to detach and its write."""
+        ran = self._running_pods()
+        async with self.cluster.stalled():
+            await self.delete_pods()
+        if self.cluster.draw.random() < 0.7:  # delay the second of a detach's two writes
+            await self.take(self.cluster.reconcile)
+        async with self.cluster.slow_round():
+            await self._start_again(ran)
+        await self.settle()
+
+    def _running_pods(self) -> list[Pod]:
+        return [agent.pods[uid] for agent in self.cluster.agents for uid in agent.containers]
+
+    async def _start_again(self, pods: list[Pod]) -> None:
+        for pod in pods:
+            await self.user.copy_pod(pod, pod.spec.node_name)
+        await self.settle()
+
     async def replace_pods_while_unstaging_fails(self) -> None:
         """Delete all pods, and start those that ran again on their nodes."""
         faults = (Fault.REFUSED, Fault.REFUSED_BUT_DONE, Fault.LOST_ANSWER, Fault.LATE)
         self.storage.broken = {"NodeUnstageVolume": self.cluster.draw.choice(faults)}
-        ran = [agent.pods[uid] for agent in self.cluster.agents for uid in agent.containers]
+        ran = self._running_pods()
         await self.delete_pods()
-        for pod in ran:
-            await self.user.copy_pod(pod, pod.spec.node_name)
-        await self.settle()
+        await self._start_again(ran)
 
     async def delete_pods(self) -> None:
         for pod in await self.client.list(Pod, "default"):
@@ -203,6 +221,8 @@ async def test_no_volume_leaks_stays_attached_or_loses_data(
             await history.request_largest_size()
             await history.settle()
             await history.check_expansions()
+            await history.check_pods_run()
+            await history.replace_pods_during_a_detach()
             await history.check_pods_run()
             await history.replace_pods_while_unstaging_fails()
             await history.check_pods_run()

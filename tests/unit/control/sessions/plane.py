@@ -127,11 +127,12 @@ def sessions(plane: Plane, leader: Coordinator | None = None) -> Sessions:
 
 
 class Agent:
-    """The agent's side of a session."""
+    """The agent's side of a session. `events` has the changes in all messages that `receive` has read."""
 
     def __init__(self, plane: Plane, member: Sessions, name: str, *, takes_longer_lease: bool = True) -> None:
         self._incoming: asyncio.Queue[node_pb2.GatewayMessage] = asyncio.Queue()
         self._outgoing: asyncio.Queue[node_pb2.AgentMessage] = asyncio.Queue()
+        self.events: list[pb.WatchEvent] = []
         self.read, self.write = self._outgoing.get, self._incoming.put
         hello = node_pb2.Hello(node_name=name, node_json=b'{"metadata": {}}', takes_longer_lease=takes_longer_lease)
         self.session = asyncio.create_task(member.serve(name, hello, self))
@@ -142,9 +143,11 @@ class Agent:
 
     async def receive(self, kind: str):
         async with asyncio.timeout(PATIENCE_S):
-            while not (message := await self._incoming.get()).HasField(kind):
-                pass
-        return getattr(message, kind)
+            while True:
+                message = await self._incoming.get()
+                self.events += message.changes.events
+                if message.HasField(kind):
+                    return getattr(message, kind)
 
     async def heartbeat(self) -> node_pb2.HeartbeatAck:
         self.send(heartbeat=node_pb2.Heartbeat(sequence=1))

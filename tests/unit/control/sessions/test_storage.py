@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Any
-from unittest.mock import AsyncMock
 
 import pytest
 
-from control.sessions.sessions import Session
 from control.sessions.storage import node_metadata
+from steersman.cache import Cache
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
-from tests.support.patience import until
-from tests.unit.control.sessions.plane import Plane, drain
+from steersman.v1.objects_pb2 import WatchEvent
+from tests.unit.control.sessions.plane import Agent, Plane, drain, sessions
 
 STORAGE = "storage.k8s.io/v1"
 
@@ -68,19 +67,69 @@ async def test_a_node_gets_the_secrets_and_attachments_of_the_volumes_that_it_ha
     assert drain(feed) == [("MODIFIED", "Secret", "key")]
 
 
-async def test_the_acknowledgement_of_a_volume_in_use_does_not_overtake_its_detaching(plane: Plane) -> None:
+IN_USE = b'{"volumesInUse": ["kubernetes.io/csi/disks^7"]}'
+UNUSED = b'{"volumesInUse": []}'
+
+
+def delay_changes(cache: Cache[Any], monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
+    """Keep a cache behind the store until the returned function is called."""
+    apply, delayed = cache._apply, list[Any]()
+    monkeypatch.setattr(cache, "_apply", delayed.append)
+
+    def resume() -> None:
+        monkeypatch.setattr(cache, "_apply", apply)
+        for response in delayed:
+            apply(response)
+
+    return resume
+
+
+@pytest.mark.parametrize("is_stored", [False, True], ids=["new status", "status that a Hello has stored"])
+async def test_the_acknowledgement_of_a_volume_in_use_does_not_overtake_its_detaching(
+    plane: Plane, monkeypatch: pytest.MonkeyPatch, is_stored: bool
+) -> None:
+    """The cache of attachments lags, as on a follower."""
     spec = {"attacher": "disks", "nodeName": "node-1", "source": {"persistentVolumeName": "v"}}
     await create(plane, "VolumeAttachment", "attachment", spec=spec)
-    feed, session, stream = plane.feeds.open("node-1"), Session(node_pb2.Hello()), AsyncMock()
-    drain(feed)
+    agent = Agent(plane, sessions(plane), "node-1")
+    while not (await agent.receive("changes")).synced:
+        pass
+    resume = delay_changes(plane.feeds.attachments, monkeypatch)
     await plane.client.delete("volumeattachments", "attachment")
+    if is_stored:
+        await plane.report("node-1", node_status_json=IN_USE)
+    agent.send(status=node_pb2.StatusReport(sequence=1, node_status_json=IN_USE))
     await plane.caught_up()
-    status = b'{"volumesInUse": ["kubernetes.io/csi/disks^7"]}'
-    session.received(node_pb2.AgentMessage(status=node_pb2.StatusReport(sequence=1, node_status_json=status)))
-    session.send(node_pb2.GatewayMessage(status_ack=node_pb2.StatusAck(sequence=1)))
-    plane.tasks.append(asyncio.create_task(session.write(feed, stream)))
-    await until(lambda: stream.write.call_count == 2)
-    assert [call.args[0].WhichOneof("message") for call in stream.write.call_args_list] == ["changes", "status_ack"]
+    await agent.heartbeat()
+    resume()
+    await agent.receive("status_ack")
+    assert (WatchEvent.DELETED, "attachment") in [(event.kind, event.object.name) for event in agent.events]
+
+
+async def volumes_in_use(plane: Plane) -> tuple[str, ...]:
+    return (await plane.client.get(Node, "node-1")).status.volumes_in_use
+
+
+async def test_a_volume_that_is_used_again_is_stored_although_the_cache_still_shows_it(
+    plane: Plane, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await plane.create("Node", "node-1")
+    await plane.report("node-1", node_status_json=IN_USE)
+    resume = delay_changes(plane.feeds.nodes, monkeypatch)
+    await plane.report("node-1", node_status_json=UNUSED)
+    report = asyncio.create_task(plane.report("node-1", node_status_json=IN_USE))
+    await plane.until(lambda: plane.writer._waiting)
+    await plane.until(lambda: not plane.writer._waiting)
+    resume()
+    await report
+    assert await volumes_in_use(plane)
+
+
+async def test_the_status_of_an_ended_session_does_not_overwrite_a_volume_in_use(plane: Plane) -> None:
+    await plane.create("Node", "node-1")
+    await plane.report("node-1", node_status_json=IN_USE)  # as the new session's Hello does
+    await asyncio.gather(*(plane.report("node-1", node_status_json=status) for status in (UNUSED, IN_USE)))
+    assert await volumes_in_use(plane)
 
 
 def registered(*drivers: node_pb2.CSIDriver) -> node_pb2.CSIDrivers:

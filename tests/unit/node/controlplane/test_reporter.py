@@ -186,6 +186,19 @@ async def test_a_report_that_a_full_store_refused_is_sent_again_after_a_pause(de
     assert await deliver(desk) == ["first"]
 
 
+async def test_a_refused_node_status_is_confirmed_only_after_it_was_sent_again(desk: Desk) -> None:
+    confirmed: list[bytes] = []
+    desk.reporter.on_node_acknowledged = confirmed.append
+    change(desk, "node_status_json", "first")
+    await desk.time.advance(1)
+    denied = ApiError("Forbidden", "a webhook denied the request").to_proto()
+    desk.reporter.acknowledged(node_pb2.StatusAck(sequence=desk.link.sent.pop().sequence, errors=[denied]))
+    await desk.time.advance(1)
+    assert (confirmed, desk.link.sent) == ([], [])
+    assert await deliver(desk) == ["first"]
+    assert confirmed == [b"first"]
+
+
 def test_a_lease_counts_from_the_sending_of_what_was_acknowledged() -> None:
     lease = Lease(8.0, 0.0)
     lease.sent(1, 10.0)

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from control.controllers.storage.attaching import ATTACH_TIMEOUT_S, FORCE_S, View, reconcile
-from steersman._reconciliation.intents import Create, Delete, RecordEvent
+from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import CSIDriver, PersistentVolume, VolumeAttachment
-from steersman_common.csivolumes import attachment_name, name_on_node
+from steersman_common.csivolumes import DETACHING, attachment_name, name_on_node
 
 
 def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:
@@ -24,6 +24,10 @@ def attachment(node: str, **more: Any) -> VolumeAttachment:
     metadata = {"name": attachment_name("disks", "7", node), "uid": node, **more.pop("meta", {})}
     spec = {"attacher": "disks", "nodeName": node, "source": {"persistentVolumeName": "v"}}
     return VolumeAttachment.from_dict({"metadata": metadata, "spec": spec, **more})
+
+
+def detaching(node: str) -> VolumeAttachment:
+    return attachment(node, meta={"annotations": {DETACHING: "true"}, "resourceVersion": "7"})
 
 
 def machine(*, ready: str = "True", mounted: bool = True, taints: Any = ()) -> Node:
@@ -59,6 +63,23 @@ def test_a_volume_of_one_node_waits_until_the_last_one_has_let_it_go(now: Any, p
     assert made(View(volume(), pods=pods), now) == ["a"], "two at once"
 
 
+def test_an_attachment_is_annotated_before_it_is_deleted(now: dt.datetime) -> None:
+    view = View(volume(), attachments={"a": attachment("a")}, nodes={"a": machine(mounted=False)})
+    annotation = {"metadata": {"annotations": {DETACHING: "true"}}}
+    assert reconcile(view, now).intents == (Patch.of(attachment("a"), annotation),)
+
+
+def test_only_the_annotated_version_of_an_attachment_is_deleted(now: dt.datetime) -> None:
+    view = View(volume(), attachments={"a": detaching("a")}, nodes={"a": machine(mounted=False)})
+    assert reconcile(view, now).intents == (Delete.of(detaching("a"), revision=7),)
+
+
+def test_a_new_pod_cancels_a_detach(now: dt.datetime, pod: Any) -> None:
+    view = View(volume(), pods={"a": (pod("web", node="a"),)}, attachments={"a": detaching("a")})
+    annotation = {"metadata": {"annotations": {DETACHING: None}}}
+    assert reconcile(view, now).intents == (Patch.of(detaching("a"), annotation),)
+
+
 OUT = [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]
 
 
@@ -79,7 +100,7 @@ def test_a_volume_is_detached_when_its_node_has_unmounted_it_or_cannot_any_more(
 ) -> None:
     since = {"a": now - dt.timedelta(seconds=idle_s)}
     nodes = {"a": node} if node is not None else {}
-    found = reconcile(View(volume(), attachments={"a": attachment("a")}, nodes=nodes, idle=since), now)
+    found = reconcile(View(volume(), attachments={"a": detaching("a")}, nodes=nodes, idle=since), now)
     assert [type(one) for one in found.intents] == ([Delete] if goes else [])
 
 
@@ -90,7 +111,7 @@ def test_a_driver_that_stops_attaching_loses_the_attachments_that_are_not_mounte
     now: Any, pod: Any, node: Node, goes: bool
 ) -> None:
     driver = CSIDriver.from_dict({"metadata": {"name": "disks"}, "spec": {"attachRequired": False}})
-    view = View(volume(), driver, {"a": (pod("web", node="a"),)}, {"a": attachment("a")}, {"a": node})
+    view = View(volume(), driver, {"a": (pod("web", node="a"),)}, {"a": detaching("a")}, {"a": node})
     assert [type(one) for one in reconcile(view, now).intents] == ([Delete] if goes else [])
 
 
