@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Callable, Collection
 from functools import partial
 from typing import Final
 
@@ -19,6 +19,8 @@ from steersman_common.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.foreign.values import TRAEFIK_CLASS
 from steersman_common.ipfamilies import IPV6
 from steersman_common.newdefaults import DEFAULTS, Default
+
+Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 
 
 async def _k3s(client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -78,7 +80,7 @@ async def _reopened(default: Default, _client: AsyncClient, settings: Namespace)
 
 
 # Each check's function and fix, by its name for --ignore-check. The loss of any other default is only a warning.
-CHECKS: Final = {
+CHECKS: Final[dict[str, tuple[Find, str]]] = {
     foreign.DEFAULT_NAME: (_k3s, "replace these settings as docs/reference/k3s.md describes, or delete the objects"),
     "load-balancer-on-nodes": (_load_balancers, "use node ports, or give the members --load-balancer-addresses"),
     "volume-trash": (_trash, "restore or erase the trashed volumes, and run `steer volume trash --period 0`"),
