@@ -65,3 +65,7 @@
   cause: machine
   reason: *oom-score
   family_failure: *only-oom-score
+
+- spec: "[sig-storage] CSI Mock volume attach When CSIDriver AttachRequired changes from true to false should cleanup VolumeAttachment properly [Slow]"
+  cause: difference
+  reason: Its driver mounts only attached volumes, so it passes only if the volume is detached while it is mounted. We never do that.
