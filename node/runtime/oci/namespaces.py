@@ -138,7 +138,7 @@ class Namespaces:
         with self._id_lock:
             if not id_file.exists():
                 taken = {int(other.read_text()) for other in self._directory.glob("*/host-id")}
-                write_atomically(id_file, str(userns.free_host_id(taken)))
+                write_atomically(id_file, str(userns.free_host_id(home.name, taken)))
             return int(id_file.read_text())
 
     def remove(self, pod_uid: str) -> None:

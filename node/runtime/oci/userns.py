@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import zlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -27,14 +28,18 @@ PODS = 4096
 FLAGS = {"user": "--user", "net": "--net", "ipc": "--ipc", "uts": "--uts"}
 
 
-def free_host_id(taken: Collection[int]) -> int:
+def free_host_id(pod_uid: str, taken: Collection[int]) -> int:
     """Return the first host id of an unused range.
+
+    The search starts at a range that depends on the pod. So a pod rarely gets the IDs of an earlier one, or of one on
+    another node, whose files it could then own.
 
     Raises:
         OSError: all are taken.
     """
-    for slot in range(PODS):
-        if (first := FIRST_ID + slot * IDS) not in taken:
+    start = zlib.crc32(pod_uid.encode())
+    for slot in range(start, start + PODS):
+        if (first := FIRST_ID + slot % PODS * IDS) not in taken:
             return first
     raise OSError(f"no free user ID range: a node can run at most {PODS} pods with hostUsers: false")
 
