@@ -157,12 +157,17 @@ def effective_limit(container: Container, resource: str) -> Decimal:
 
 def pod_totals(pod: Pod) -> ResourceRequirements:
     """Return the pod's total requests and enforced limits, for its status."""
-    requests = as_integers(total_requests(pod))
-    return ResourceRequirements(requests=_rendered(requests), limits=_rendered(enforced_limits(pod)))
+    limits = total_limits(pod)
+    enforced = {name: limits[name] for name in enforced_limits(pod)}
+    return ResourceRequirements(requests=_rendered(total_requests(pod)), limits=_rendered(enforced))
 
 
-def _rendered(amounts: dict[str, int]) -> dict[str, str | int]:
-    return {name: quantity.canonical(quantity.render(name, amounts[name])) for name in sorted(amounts)}
+def _rendered(amounts: Amounts) -> dict[str, str | int]:
+    """Format amounts without rounding them, so that the status can be compared with the spec."""
+    return {
+        name: quantity.canonical(format_quantity(amount, like="" if name == "cpu" else "Ki"))
+        for name, amount in sorted(amounts.items())
+    }
 
 
 def enforced_limits(pod: Pod) -> dict[str, int]:

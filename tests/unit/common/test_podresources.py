@@ -12,6 +12,7 @@ from node.podspec.resources import pod_requests
 from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.nodes import describe_node
 from steersman_cli.commands.objects.descriptions.page import Page
+from steersman_common.podresources import pod_totals
 
 
 def requesting(cpu, **fields):
@@ -59,3 +60,10 @@ def test_an_infeasible_resize_is_neither_scored_nor_described():
     assert pod_info(views.Pod.from_dict(document)).nonzero_cpu == 50
     describe_node(page, {"metadata": {"name": "n"}, "spec": {}}, [document], NOW)
     assert " 50m (0%)" in page.render()
+
+
+@pytest.mark.parametrize("memory", ["10m", "1500m", "1G", "1536Mi"])
+def test_the_totals_in_a_status_equal_the_spec(memory):
+    amounts = {"cpu": "1500m", "memory": memory}
+    pod = Pod.from_dict(pod_document({"resources": {"requests": amounts, "limits": amounts}}))
+    assert pod_totals(pod).to_dict() == {"requests": amounts, "limits": amounts}
