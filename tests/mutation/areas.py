@@ -72,7 +72,6 @@ OTHER_TESTS: Final = (
     "tests/sim/controllers",
     "tests/sim/raft",
     "tests/sim/simulation/test_schedulers.py",
-    "tests/integration/authorization/test_who_may.py",
     "tests/integration/conformance/test_apply.py",
     "tests/integration/conformance/test_binding.py",
     "tests/integration/conformance/test_preemption.py",

@@ -4,7 +4,7 @@ A mutant of the code that erases volumes may erase anything. So the process sees
 its own empty /run. It has no network, and `fence` hides all other processes from it.
 
 No limit counts wall time, because a busy machine would then make a surviving mutant look caught. A loop is ended by
-its CPU time, and a hang by the time in which no thread of the process wanted to run.
+its CPU time, and a hang by the time in which neither the process nor its children wanted to run.
 """
 
 from __future__ import annotations
@@ -114,10 +114,12 @@ def _output(pid: int, pipe: int) -> Iterator[bytes]:
 
 
 def _wants_to_run(pid: int) -> bool:
-    """Return whether a thread of the process runs, or waits for a core or a disk."""
-    for status in Path(f"/proc/{pid}/task").glob("*/stat"):
+    """Return whether a thread of the process or of a descendant runs, or waits for a core or a disk."""
+    for thread in Path(f"/proc/{pid}/task").glob("*"):
         with suppress(OSError):
-            if status.read_text().rpartition(") ")[2][0] in "RD":
+            if (thread / "stat").read_text().rpartition(") ")[2][0] in "RD":
+                return True
+            if any(_wants_to_run(int(child)) for child in (thread / "children").read_text().split()):
                 return True
     return False
 

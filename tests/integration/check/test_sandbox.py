@@ -42,3 +42,9 @@ def test_a_loop_is_ended():
 def test_a_hang_is_ended(monkeypatch):
     monkeypatch.setenv("IDLE_S", "0.25")
     assert sent_by("send(1); time.sleep(3600); send(2)") == "[1]"
+
+
+def test_waiting_for_a_child_that_computes_is_no_hang(monkeypatch):
+    monkeypatch.setenv("IDLE_S", "0.5")
+    child = "import time\nend = time.monotonic() + 1.5\nwhile time.monotonic() < end: pass"
+    assert sent_by(f"os.spawnl(os.P_WAIT, {sys.executable!r}, 'python', '-c', {child!r}); send(1)") == "[1]"
