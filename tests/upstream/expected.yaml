@@ -21,6 +21,10 @@
   reason: They configure and query the pods of CoreDNS. The agent is the DNS server, and reads the ConfigMap coredns-custom instead.
   family_failure: 'Finding a DNS pod @ .*\n  \[FAILED\]'
 
+- spec: "[sig-network] IngressClass [Feature:Ingress] should not set default value if no default IngressClass [Serial]"
+  cause: difference
+  reason: It needs a cluster without a default IngressClass, and every cluster has the class steersman.
+
 - spec: "[sig-network] LoadBalancers [Feature:LoadBalancer] should handle load balancer cleanup finalizer for service [Slow]"
   cause: difference
   reason: It expects the finalizer of a cloud's controller. An address from the pool needs no clean-up.

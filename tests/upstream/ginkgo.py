@@ -98,14 +98,18 @@ def ended(specs: Sequence[Spec], output: str) -> dict[Spec, list[str]]:
     """Return the specs that have ended so far, in that order, with one section of the output for each of their runs."""
     sections: dict[Spec, list[str]] = {}
     for section in SECTION_END.split(output)[:-1]:
-        title = section.partition("\n")[0].strip()  # the name, and then a list of labels
-        named = [
-            spec for spec in specs if title == spec.name or title.startswith((f"{spec.name} [", f"{spec.name}  ["))
-        ]
+        title = section.partition("\n")[0]
+        named = [spec for spec in specs if _is_title_of(spec, title)]
         if named:
             spec = max(named, key=lambda spec: len(spec.name))
             sections[spec] = [*sections.pop(spec, ()), section]
     return {spec: found for spec, found in sections.items() if len(found) >= spec.runs}
+
+
+def _is_title_of(spec: Spec, title: str) -> bool:
+    """A title is the name followed by a list of labels. Unlike the name, it has a space for each empty part."""
+    name = " ".join(spec.name.split())
+    return " ".join([*title.split(), "["]).startswith(f"{name} [")
 
 
 def outcome(sections: Sequence[str]) -> Outcome:

@@ -76,6 +76,10 @@ def test_a_section_belongs_to_the_longest_name_that_fits():
     assert list(ginkgo.ended([A, slow], output((slow, PASSED)))) == [slow]
 
 
+def test_a_title_may_have_more_spaces_than_the_name():
+    assert list(ginkgo.ended([A], output((Spec("[sig-apps]  a"), PASSED)))) == [A]
+
+
 def test_the_focus_matches_only_the_whole_name():
     name = r"[sig-node] a (b|c) *.d+ \e? ${f} ^g"
     candidates = (name, f"{name} [Disruptive]", f"[sig-apps] {name}", name.replace(".", "x"))
