@@ -8,6 +8,10 @@
   cause: difference
   reason: It expects the names of kube-apiserver's internal start-up hooks. A member has no such hooks.
 
+- spec: "[sig-cluster-lifecycle] [Feature:BootstrapTokens] should delete the signed bootstrap tokens from clusterInfo ConfigMap when bootstrap token is deleted"
+  cause: difference
+  reason: Bootstrap tokens are not supported.
+
 - spec: "[sig-cluster-lifecycle] [Feature:BootstrapTokens] should delete the token secret when the secret expired"
   cause: difference
   reason: Bootstrap tokens are not supported.
