@@ -24,7 +24,7 @@ from node.runtime.interface import Mount, Sandbox
 
 FIRST_ID = 0x70000000
 IDS = 65536  # user and group IDs per pod
-PODS = 4096
+PODS = 4094  # the next range is reserved for the files of container images
 FLAGS = {"user": "--user", "net": "--net", "ipc": "--ipc", "uts": "--uts"}
 
 
