@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from collections.abc import Sequence
 from enum import StrEnum
 from pathlib import Path
@@ -20,6 +21,7 @@ class Outcome(StrEnum):
     PASSED = "passed"
     SKIPPED = "skipped"  # by the spec itself
     FAILED = "failed"
+    BROKEN = "broke off"  # it has no verdict, or its process failed afterwards
 
 
 class Cause(StrEnum):
@@ -33,16 +35,18 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     spec: str
     cause: Cause
     reason: str
-    family_failure: str = ""
+    failure: str
+    family: bool = False
+    only_if: str = "true"
 
     def covers(self, spec: Spec) -> bool:
-        if self.family_failure:
+        if self.family:
             return spec.name.startswith(self.spec) and not spec.is_conformance
         return spec.name == self.spec
 
 
 def load(file: Path = FILE) -> list[Entry]:
-    """Raises ValueError."""
+    """Return the entries that apply to this machine. Raises ValueError."""
     entries = msgspec.convert(yaml.safe_load(file.read_text()), list[Entry])
     for entry in entries:
         if sum(other.spec == entry.spec for other in entries) > 1:
@@ -51,7 +55,7 @@ def load(file: Path = FILE) -> list[Entry]:
             raise ValueError(f"{file} gives no reason for {entry.spec!r}")
         if Spec(entry.spec).is_conformance:
             raise ValueError(f"{file} lists {entry.spec!r}, but every conformance test must pass")
-    return entries
+    return [entry for entry in entries if subprocess.run(["sh", "-c", entry.only_if], check=False).returncode == 0]
 
 
 class Expected:
@@ -67,6 +71,8 @@ class Expected:
     def surprise(self, spec: Spec, outcome: Outcome) -> str:
         """Return how an outcome differs from the expected one, or "" if it does not."""
         entry = self.entry(spec)
+        if outcome is Outcome.BROKEN:
+            return outcome
         if outcome is Outcome.FAILED:
             return "" if entry and self._failed_as_listed(spec, entry) else "failed"
         if outcome is Outcome.SKIPPED and spec.is_conformance:
@@ -76,7 +82,5 @@ class Expected:
         return ""
 
     def _failed_as_listed(self, spec: Spec, entry: Entry) -> bool:
-        if not entry.family_failure:
-            return True
         log = spec.log(self._logs)
-        return log.exists() and bool(re.search(entry.family_failure, log.read_text(errors="replace")))
+        return log.exists() and bool(re.search(entry.failure, log.read_text(errors="replace")))

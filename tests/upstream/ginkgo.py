@@ -19,7 +19,7 @@ from typing import Final
 
 from tests.check.runs import ENDS_WITH_PARENT
 from tests.upstream.expected import Outcome
-from tests.upstream.specs import Spec
+from tests.upstream.specs import SERIAL, Spec
 
 SUITE: Final = "Kubernetes e2e suite"  # Ginkgo matches a focus against this text followed by the spec's name
 OPTIONS: Final = (
@@ -35,6 +35,8 @@ SECTION_END: Final = re.compile(r"^-{30}\n", re.MULTILINE)
 PASSED: Final = re.compile(r"^• \[[\d.]+ seconds\]$", re.MULTILINE)
 FAILED: Final = re.compile(r"^• \[[A-Z]+!?\]", re.MULTILINE)
 SKIPPED: Final = re.compile(r"^  \[SKIPPED\] in ", re.MULTILINE)
+SUMMARY: Final = re.compile(r"\d+ Passed \| (\d+) Failed \|")
+SUITE_FAILED: Final = re.compile(r"^\[\w+Suite\].* \[[A-Z]+!?\] \[", re.MULTILINE)
 SET_UP_FAILED: Final = "A BeforeSuite node failed"
 FAILURE_LINES: Final = 25
 
@@ -89,7 +91,7 @@ def specs_in(report: str) -> list[Spec]:
             continue
         texts = [*(entry["ContainerHierarchyTexts"] or ()), entry["LeafNodeText"]]
         name = " ".join(filter(None, texts)).strip()
-        is_serial[name] = is_serial.get(name) or entry.get("IsSerial") or "[Serial]" in name
+        is_serial[name] = is_serial.get(name) or entry.get("IsSerial") or bool(SERIAL.search(name))
         runs[name] += 1
     return [Spec(name, is_serial[name], runs[name]) for name in sorted(is_serial)]
 
@@ -113,10 +115,18 @@ def _is_title_of(spec: Spec, title: str) -> bool:
 
 
 def outcome(sections: Sequence[str]) -> Outcome:
-    """Return how a spec ended. It has failed unless each of its runs says that it passed or skipped itself."""
-    if any(FAILED.search(section) or not (PASSED.search(section) or SKIPPED.search(section)) for section in sections):
+    """Return how a spec ended. It has passed or skipped itself only if each of its runs says so."""
+    if any(FAILED.search(section) for section in sections):
         return Outcome.FAILED
+    if not all(PASSED.search(section) or SKIPPED.search(section) for section in sections):
+        return Outcome.BROKEN
     return Outcome.PASSED if any(PASSED.search(section) for section in sections) else Outcome.SKIPPED
+
+
+def has_ended_well(code: int, output: str) -> bool:
+    """Return whether a process reached its summary, and nothing failed but specs."""
+    summary = SUMMARY.search(output)
+    return summary is not None and not SUITE_FAILED.search(output) and (code == 0 or int(summary[1]) > 0)
 
 
 def failure(output: str) -> str:

@@ -41,7 +41,7 @@ class Report:
         print(f"{len(self._outcomes)}/{len(self._specs)} {word} in {ended.seconds:.0f} s: {spec.name}", flush=True)
         if problem := self._expected.surprise(spec, outcome):
             details = f"The spec {problem}. Its log is {ended.log}"
-            if outcome is Outcome.FAILED:
+            if outcome in (Outcome.FAILED, Outcome.BROKEN):
                 details += "\n" + ginkgo.failure(ended.log.read_text(errors="replace"))
             print(details, flush=True)
             _tell_check(failed=spec.name, when="call", log=details)
@@ -69,7 +69,7 @@ class Report:
         for spec, outcome in self._outcomes.items():
             if problem := self._expected.surprise(spec, outcome):
                 lines.append(f"{problem}: {spec.name}")
-            elif (entry := self._expected.entry(spec)) and not entry.family_failure and outcome is not Outcome.FAILED:
+            elif (entry := self._expected.entry(spec)) and not entry.family and outcome is not Outcome.FAILED:
                 lines.append(f"{outcome} on this machine, although it is listed: {spec.name}")
         counts: dict[str, Counter[str]] = defaultdict(Counter)
         for spec in self._specs:

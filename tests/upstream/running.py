@@ -54,7 +54,7 @@ class _Process:
     def newly_ended(self) -> list[Ended]:
         """Return the specs that have ended since the last call. Raises BrokenClusterError.
 
-        The last spec waits for the end of the process. It fails if the process fails although no spec did.
+        The last spec waits for the end of the process. It is blamed if something other than a spec fails.
         """
         code, size = self.child.poll(), self._log.stat().st_size
         if code is None and size == self._size:
@@ -64,17 +64,16 @@ class _Process:
         if ginkgo.SET_UP_FAILED in output:
             raise BrokenClusterError(f"the lab is no longer healthy. See {self._log}, and the specs that ended last")
         sections = ginkgo.ended(self.batch, output)
-        if len(sections) == len(self.batch):
-            has_failure = any(ginkgo.outcome(found) is Outcome.FAILED for found in sections.values())
-            if code is None or (code and not has_failure):
-                sections.popitem()
+        if len(sections) == len(self.batch) and (code is None or not ginkgo.has_ended_well(code, output)):
+            sections.popitem()
         ended = [
             self._end(spec, ginkgo.outcome(found), "".join(found))
             for spec, found in sections.items()
             if spec in self._unreported
         ]
         if code is not None:
-            ended += [self._end(spec, Outcome.FAILED, output) for spec in list(self._unreported)]
+            outcome = Outcome.FAILED if len(self.batch) == 1 and ginkgo.SUITE_FAILED.search(output) else Outcome.BROKEN
+            ended += [self._end(spec, outcome, output) for spec in list(self._unreported)]
         return ended
 
     def _end(self, spec: Spec, outcome: Outcome, output: str) -> Ended:

@@ -56,7 +56,10 @@ EXCLUDED: Final = {
 }
 CSI: Final = re.compile(r"\[sig-storage\] CSI ")
 # How many specs of a kind may run at once. More of them miss their deadlines.
-LIMITS: Final = {re.compile(r"Webhook"): 4, CSI: 4, re.compile(r"\[Feature:HPA\]"): 2}
+# The spec for invariants fails after the suite has ended. As a kind of its own, it shares its process with no other.
+LIMITS: Final = {re.compile(r"Webhook"): 4, CSI: 4, re.compile(r"\[Feature:HPA\]"): 2, re.compile("Invariant"): 1}
+# These autoscaler specs request or use most of two cores, so they run alone.
+SERIAL: Final = re.compile(r"\[Serial\]|\(configurable tolerance\)|percentage should scale down")
 MAX_BATCH: Final = 12  # specs in one process
 
 

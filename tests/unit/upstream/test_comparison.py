@@ -1,7 +1,6 @@
 """The comparison of outcomes with the list of expected failures, in one run and after an earlier run."""
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -13,11 +12,19 @@ from tests.upstream.report import Report
 from tests.upstream.running import Ended
 from tests.upstream.specs import Spec
 
-PASSED, SKIPPED, FAILED = Outcome
+PASSED, SKIPPED, FAILED, BROKEN = Outcome
 PLAIN, CONFORMANCE, DIFFERENT, MACHINE = map(Spec, ("plain", "it [Conformance]", "different", "machine"))
-LISTED = Expected(
-    [Entry("different", Cause.DIFFERENCE, "a reason"), Entry("machine", Cause.MACHINE, "a reason")], Path()
-)
+
+
+@pytest.fixture
+def listed(tmp_path):
+    entries = [
+        Entry("different", Cause.DIFFERENCE, "a reason", "last words"),
+        Entry("machine", Cause.MACHINE, "a reason", "last words"),
+    ]
+    for spec in (DIFFERENT, MACHINE):
+        spec.log(tmp_path).write_text("the last words")
+    return Expected(entries, tmp_path)
 
 
 @pytest.fixture(autouse=True)
@@ -27,10 +34,10 @@ def outcomes_file(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def report_of(tmp_path):
+def report_of(tmp_path, listed):
     def report_of(outcomes: dict[Spec, Outcome | None]) -> Report:
         (tmp_path / "log").write_text("the last words")
-        report = Report(list(outcomes), LISTED)
+        report = Report(list(outcomes), listed)
         for spec, outcome in outcomes.items():
             if outcome:
                 report.add(Ended(spec, outcome, 1.0, tmp_path / "log"))
@@ -41,10 +48,10 @@ def report_of(tmp_path):
 
 @pytest.mark.parametrize(
     ("spec", "accepted"),
-    [(PLAIN, {PASSED, SKIPPED}), (CONFORMANCE, {PASSED}), (DIFFERENT, {FAILED}), (MACHINE, set(Outcome))],
+    [(PLAIN, {PASSED, SKIPPED}), (CONFORMANCE, {PASSED}), (DIFFERENT, {FAILED}), (MACHINE, set(Outcome) - {BROKEN})],
 )
-def test_only_the_expected_outcomes_are_accepted(spec, accepted):
-    assert {outcome for outcome in Outcome if not LISTED.surprise(spec, outcome)} == accepted
+def test_only_the_expected_outcomes_are_accepted(listed, spec, accepted):
+    assert {outcome for outcome in Outcome if not listed.surprise(spec, outcome)} == accepted
 
 
 @pytest.mark.parametrize(
@@ -60,8 +67,14 @@ def test_only_the_expected_outcomes_are_accepted(spec, accepted):
 def test_a_family_may_fail_only_in_the_listed_way(tmp_path, name, log, is_accepted):
     if log:
         Spec(name).log(tmp_path).write_text(log)
-    family = Expected([Entry("resize", Cause.MACHINE, "a reason", family_failure="no capa")], tmp_path)
+    family = Expected([Entry("resize", Cause.MACHINE, "a reason", "no capa", family=True)], tmp_path)
     assert (not family.surprise(Spec(name), FAILED)) is is_accepted
+
+
+def test_an_entry_applies_only_where_its_condition_holds(tmp_path):
+    entry = {"cause": "machine", "reason": "why", "failure": "x"}
+    (tmp_path / "list").write_text(json.dumps([entry | {"spec": name, "only_if": name} for name in ("true", "false")]))
+    assert [entry.spec for entry in expected.load(tmp_path / "list")] == ["true"]
 
 
 def test_the_list_of_expected_failures_is_short():
@@ -73,7 +86,7 @@ def test_the_list_of_expected_failures_is_short():
     [([("a", "why"), ("a", "why")], "twice"), ([("a", " ")], "no reason"), ([(CONFORMANCE.name, "why")], "must pass")],
 )
 def test_a_faulty_list_is_refused(tmp_path, entries, message):
-    documents = [{"spec": spec, "cause": "difference", "reason": reason} for spec, reason in entries]
+    documents = [{"spec": spec, "cause": "difference", "reason": reason, "failure": "x"} for spec, reason in entries]
     (tmp_path / "list").write_text(json.dumps(documents))
     with pytest.raises(ValueError, match=message):
         expected.load(tmp_path / "list")
@@ -102,19 +115,19 @@ def test_the_summary_names_a_gap_of_the_machine_that_has_closed(report_of):
     assert "although it is listed: machine" in report_of({MACHINE: PASSED}).summary()
 
 
-def test_a_resumed_run_repeats_specs_whose_last_outcome_was_unexpected(tmp_path):
+def test_a_resumed_run_repeats_specs_whose_last_outcome_was_unexpected(tmp_path, listed):
     for spec, outcome in ((PLAIN, PASSED), (DIFFERENT, FAILED), (PLAIN, FAILED)):
         journal.append(tmp_path / "journal", Record(spec.name, outcome, 1.0, "now"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN, DIFFERENT, MACHINE], LISTED, "now")) == [DIFFERENT]
+    assert list(journal.reusable(tmp_path / "journal", [PLAIN, DIFFERENT, MACHINE], listed, "now")) == [DIFFERENT]
 
 
 @pytest.mark.parametrize(("content", "reused"), [("now", []), (None, [PLAIN])])
-def test_an_outcome_on_other_content_counts_only_on_request(tmp_path, content, reused):
+def test_an_outcome_on_other_content_counts_only_on_request(tmp_path, listed, content, reused):
     journal.append(tmp_path / "journal", Record(PLAIN.name, PASSED, 1.0, "before"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN], LISTED, content)) == reused
+    assert list(journal.reusable(tmp_path / "journal", [PLAIN], listed, content)) == reused
 
 
-def test_half_a_record_does_not_damage_the_next(tmp_path):
+def test_half_a_record_does_not_damage_the_next(tmp_path, listed):
     (tmp_path / "journal").write_text('{"spec": "diff')
     journal.append(tmp_path / "journal", Record(PLAIN.name, PASSED, 1.0, "now"))
-    assert list(journal.reusable(tmp_path / "journal", [PLAIN], LISTED, "now")) == [PLAIN]
+    assert list(journal.reusable(tmp_path / "journal", [PLAIN], listed, "now")) == [PLAIN]

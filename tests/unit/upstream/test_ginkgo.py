@@ -16,8 +16,12 @@ PASSED, FAILED, SKIPPED = "• [1.5 seconds]", "• [FAILED] [1.5 seconds]", "  
 LINE = "-" * 30 + "\n"
 
 
-def output(*sections: tuple[Spec, str]) -> str:
-    return LINE + "".join(f"{spec.name} [sig-apps]\na.go:1\n{end}\n{LINE}" for spec, end in sections)
+AFTERWARDS = "[SynchronizedAfterSuite] [FAILED] [0.1 seconds]\n"
+
+
+def output(*sections: tuple[Spec, str], summary: bool = True) -> str:
+    text = LINE + "".join(f"{spec.name} [sig-apps]\na.go:1\n{end}\n{LINE}" for spec, end in sections)
+    return text + (f"-- 1 Passed | {text.count(FAILED)} Failed | 0 Pending\n" if summary else "")
 
 
 @pytest.fixture
@@ -46,17 +50,24 @@ def run(tmp_path, monkeypatch):
         (output((A, PASSED), (B, SKIPPED)), 0, ["passed", "skipped"]),
         (output((A, FAILED), (B, PASSED)), 1, ["failed", "passed"]),
         (output((A, f"{SKIPPED}\n{FAILED}"), (B, PASSED)), 1, ["failed", "passed"]),
-        (output((A, PASSED), (B, PASSED)), 1, ["passed", "failed"]),
-        (output((A, PASSED), (B, "no verdict")), 0, ["passed", "failed"]),
-        (output((A, PASSED)) + B.name, 2, ["passed", "failed"]),
-        (output(), 0, ["failed", "failed"]),
+        (output((A, PASSED), (B, PASSED)), 1, ["passed", "broke off"]),
+        (output((A, FAILED), (B, PASSED)) + AFTERWARDS, 1, ["failed", "broke off"]),
+        (output((A, FAILED), (B, PASSED), summary=False), 2, ["failed", "broke off"]),
+        (output((A, PASSED), (B, "no verdict")), 0, ["passed", "broke off"]),
+        (output((A, PASSED), summary=False) + B.name, 2, ["passed", "broke off"]),
+        (output(), 0, ["broke off", "broke off"]),
     ],
-    ids=["good", "one failed", "clean-up failed", "failed afterwards", "no verdict", "crash", "nothing selected"],
+    ids=["good", "failed", "clean-up", "exit code", "after the suite", "late crash", "no verdict", "crash", "no specs"],
 )
 def test_each_spec_has_the_outcome_of_its_section(run, text, code, expected):
     assert [(end.spec, end.outcome) for end in run([A, B], text, f"exit {code}")] == list(
         zip([A, B], expected, strict=True)
     )
+
+
+def test_a_failure_after_the_suite_belongs_to_its_only_spec(run):
+    (end,) = run([A], output((A, PASSED)) + AFTERWARDS, "exit 1")
+    assert (end.outcome, AFTERWARDS in end.log.read_text()) == (Outcome.FAILED, True)
 
 
 def test_a_spec_is_reported_with_its_own_log_while_its_process_still_runs(run):
