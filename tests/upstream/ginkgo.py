@@ -100,7 +100,7 @@ def ended(specs: Sequence[Spec], output: str) -> dict[Spec, list[str]]:
     """Return the specs that have ended so far, in that order, with one section of the output for each of their runs."""
     sections: dict[Spec, list[str]] = {}
     for section in SECTION_END.split(output)[:-1]:
-        title = section.partition("\n")[0]
+        title = next((line for line in section.splitlines() if not line.startswith(" ")), "")  # logs are indented
         named = [spec for spec in specs if _is_title_of(spec, title)]
         if named:
             spec = max(named, key=lambda spec: len(spec.name))

@@ -91,6 +91,11 @@ def test_a_title_may_have_more_spaces_than_the_name():
     assert list(ginkgo.ended([A], output((Spec("[sig-apps]  a"), PASSED)))) == [A]
 
 
+def test_a_late_log_line_of_the_previous_spec_may_precede_the_title():
+    text = output((A, PASSED)).replace(A.name, f"  Watch failed\n{A.name}")
+    assert list(ginkgo.ended([A], text)) == [A]
+
+
 def test_the_focus_matches_only_the_whole_name():
     name = r"[sig-node] a (b|c) *.d+ \e? ${f} ^g"
     candidates = (name, f"{name} [Disruptive]", f"[sig-apps] {name}", name.replace(".", "x"))
