@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -52,6 +54,7 @@ def started(programs: Path, specs: Sequence[Spec], directory: Path) -> Iterator[
     images = dict(standins.StandIns(programs, Debian(directory / "debian")).build(recipes, references))
     say("starting the lab")
     (directory / "lab").mkdir(exist_ok=True)
+    _add_runtime_handler(directory / "bin")
     flags = ("--offline", "--no-images", f"--control-flag=--load-balancer-addresses={LOAD_BALANCERS}")
     with labs.raised("u", 1, 2, directory / "lab", *flags) as lab:
         _reach_load_balancers_from_outside(lab)
@@ -68,6 +71,15 @@ def started(programs: Path, specs: Sequence[Spec], directory: Path) -> Iterator[
         # `lab.steer` would start its preloaded process, which Ctrl-C kills before it can take the lab down.
         kubeconfig.write_bytes(subprocess.check_output([STEER, "kubeconfig", "--server", server], env=lab.environment))
         yield Cluster(lab.topology.switch, kubeconfig)
+
+
+def _add_runtime_handler(directory: Path) -> None:
+    """Specs for RuntimeClasses expect the handler `test-handler`. Agents find it on the PATH that they inherit."""
+    directory.mkdir(exist_ok=True)
+    handler = directory / "test-handler"
+    handler.unlink(missing_ok=True)
+    handler.symlink_to(shutil.which("runc") or "/usr/sbin/runc")
+    os.environ["PATH"] += f"{os.pathsep}{directory}"
 
 
 def _reach_load_balancers_from_outside(lab: Lab) -> None:
