@@ -41,12 +41,14 @@ class Feature:
     Attributes:
         is_requested: whether a value of the field asks for the feature.
         detail: names those values in messages, if other values work.
+        references: fields that are invalid without this one.
     """
 
     path: str
     effect: Effect = Effect.WAITS
     is_requested: Callable[[Any], bool] = is_set
     detail: str = ""
+    references: str = ""
 
     @property
     def name(self) -> str:
@@ -104,7 +106,7 @@ VOLUME_SOURCES: Final = (  # of pods and of PersistentVolumes
     "storageos",
 )
 FEATURES: Final = (
-    Feature("resourceClaims"),
+    Feature("resourceClaims", references="the containers' resources.claims"),
     Feature("schedulingGroup"),
     Feature("evictionResponders", Effect.NONE),
     Feature("securityContext.windowsOptions", Effect.NONE),
@@ -180,6 +182,8 @@ def why_waiting(features: Sequence[Feature], *, has_default: bool) -> str:
     if not blocking:
         return ""
     fix = f"remove {'it' if len(blocking) == 1 else 'them'} from the pod or its template"
+    if references := [feature.references for feature in blocking if feature.references]:
+        fix += f", together with {' and '.join(references)}"
     if replacements := [feature.replacement for feature in blocking if feature.replacement]:
         fix += f", and use {' and '.join(replacements)}"
     return f"the pod needs {names(blocking)}, which Steersman does not implement: {fix}"

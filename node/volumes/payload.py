@@ -96,8 +96,8 @@ def _projected(pod: Pod, source: dict[str, Any], surroundings: Surroundings) -> 
             )
         elif "serviceAccountToken" in part:
             files |= _token(pod, part["serviceAccountToken"], mode, surroundings)
-        else:
-            raise ConfigError(f"projected source {next(iter(part), '(empty)')} is not supported by this agent")
+        elif part:  # like the kubelet, ignore an empty source
+            raise ConfigError(f"projected source {next(iter(part))} is not supported by this agent")
     return files
 
 

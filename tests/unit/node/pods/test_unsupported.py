@@ -41,6 +41,16 @@ async def test_a_volume_that_cannot_be_mounted_holds_a_pod_in_an_upgraded_cluste
     assert "podCertificate" in worker.status()["containerStatuses"][0]["state"]["waiting"]["message"]
 
 
+async def test_a_pod_starts_with_the_empty_source_that_remains_after_the_fix(node: Node) -> None:
+    worker = await node.start(make_pod(containers=[MOUNTING], volumes=[{"name": "v", "projected": {"sources": [{}]}}]))
+    assert worker.status()["phase"] == "Running"
+
+
+def test_the_fix_names_the_fields_that_must_go_too() -> None:
+    features = podfeatures.missing({"resourceClaims": CLAIMS})
+    assert "resources.claims" in podfeatures.why_waiting(features, has_default=True)
+
+
 async def test_a_pod_that_has_started_keeps_restarting_after_the_default_is_adopted(node: Node) -> None:
     node.set_default(podfeatures.WAIT, adopted=False)
     await node.start(make_pod(resourceClaims=CLAIMS))
