@@ -14,7 +14,7 @@ from typing import Final
 
 from control.registry.resources import Resource
 from steersman.document import Document
-from steersman_common.podfeatures import FEATURES, VOLUME_SOURCES, Feature, FeatureFinder
+from steersman_common.podfeatures import FEATURES, VOLUME_SOURCES, Effect, Feature, FeatureFinder
 
 # The path of the pod spec in each kind that has one.
 _POD_SPECS: Final[Mapping[tuple[str, str], str]] = {
@@ -58,7 +58,7 @@ def _finder(spec_path: str) -> FeatureFinder:
     return FeatureFinder([replace(feature, path=f"{spec_path}.{feature.path}") for feature in FEATURES])
 
 
-_PERSISTENT_VOLUME: Final = FeatureFinder([Feature(f"spec.{source}") for source in VOLUME_SOURCES])
+_PERSISTENT_VOLUME: Final = FeatureFinder([Feature(f"spec.{source}", Effect.BLOCKS) for source in VOLUME_SOURCES])
 
 
 def warnings(resource: Resource, document: Document) -> list[str]:
@@ -73,6 +73,13 @@ def warnings(resource: Resource, document: Document) -> list[str]:
     return [_warning(feature) for feature in finder.find(document)]
 
 
+_CONSEQUENCES: Final = {
+    Effect.NONE: "",
+    Effect.WAITS: ". In new clusters, pods that need it will not start",
+    Effect.BLOCKS: ". Pods that need it will not start",
+}
+
+
 def _warning(feature: Feature) -> str:
     advice = f"use {feature.replacement} instead" if feature.replacement else "Steersman does not implement it yet"
-    return f"{feature.name} is stored but has no effect: {advice}"
+    return f"{feature.name} is stored but has no effect: {advice}{_CONSEQUENCES[feature.effect]}"

@@ -52,6 +52,7 @@ NOT_READY: Final = "is not ready"
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
 DISK_ERROR: Final = re.compile(r"\b(?:space|full|ENOSPC|read-only file|quota)\b", re.IGNORECASE)
+ENV_FILE: Final = re.compile(r"\bfile \S+ of volume ")  # how the agent names the file of a fileKeyRef
 CRASH_CODES: Final = (134, 139)  # the program itself is at fault
 STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
 REBOOT_S: Final = 600  # a container that ended this close to a reboot was stopped by it
@@ -240,6 +241,9 @@ class _Container:
         elif reason == UNSUPPORTED:
             cause, _, text = message.partition(": ")
             remedy, fields = Fix(text or "remove that field, or use a cluster that has this feature", self.workload), []
+        elif ENV_FILE.search(message):
+            cause = f"{self.title} can't get a variable: {message}"
+            remedy, fields = Fix("correct the container that writes this file, or the fileKeyRef", self.workload), []
         elif absent := missing.of_pod(self.view, self.pod, self.workload, message):
             return absent.behind("cannot start", quote)
         else:

@@ -33,6 +33,11 @@ NO_IMAGE = (
             "change colour to color",
         ),
         (waiting("UnsupportedFeature", "the pod needs spec.resourceClaims"), "spec.resourceClaims", "has this feature"),
+        (
+            waiting("CreateContainerConfigError", "couldn't parse env file a.env of volume e: line 1 has no quotes"),
+            "file a.env of volume e",
+            "the container that writes this file",
+        ),
         (crashed(1), "exits with code 1", "logs"),
         (crashed(0, "Completed"), "exits with code 0", "a Job"),
         (crashed(127), "image=nginx:1.27", "logs"),
