@@ -213,6 +213,7 @@ def test_a_resize_must_fit_into_the_pods_node(requests, node, refusal):
     new = pod(requests, nodeName=node)
     assert verdict(new, view, old=pod(nodeName=node), sub="resize").refusal == refusal
     assert verdict(new, view, old=new, sub="resize").refusal == ""
+    assert verdict(new, view, old=pod(nodeName=node)).refusal == ""  # validation refuses this
 
 
 ACCOUNTS = cluster(document("ServiceAccount", "cart"), config=Config(service_accounts=True))

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import AsyncIterator
+from unittest.mock import Mock
 
 import pytest
 
-from control.raft.interface import MembershipError, NotLeaderError, RaftError, RaftStatus
+from control.raft.interface import LogDamagedError, MembershipError, NotLeaderError, RaftError, RaftStatus
 from control.raft.messages import Heartbeat, SnapshotMeta
 from control.raft.node import RaftNode
 from tests.unit.control.raft.nodes import RaftNodes
@@ -208,3 +209,51 @@ async def test_a_disk_failure_is_announced_and_counted_until_the_disk_recovers(c
     cluster.disks["a"].fail_sync = None
     await cluster.leader()
     assert (cluster.wire.ends["a"].problem_here, value(node.metrics.disk_failures)) == ("", 1)
+
+
+async def test_an_installed_snapshot_replaces_the_followers_own(cluster):
+    leader, follower = await three(cluster)
+    await follower.purge()
+    cluster.wire.cut.add(follower.config.name)
+    await leader.propose(b"x")
+    await leader.purge()
+    cluster.wire.cut.clear()
+    await follower.barrier()
+    await asyncio.sleep(0.02)
+    assert sum(name.startswith("snapshot-") for name in cluster.disks[follower.config.name].names()) == 1
+
+
+async def test_a_snapshot_that_cannot_be_opened_is_sent_later(cluster, monkeypatch):
+    leader, follower = await three(cluster)
+    cluster.wire.cut.add(follower.config.name)
+    await leader.propose(b"x")
+    await leader.purge()
+    snapshots = leader._wal.snapshots
+    failures, real = [OSError(errno.EMFILE, "too many open files")], snapshots.open
+
+    def open_snapshot(meta):
+        if failures:
+            raise failures.pop()
+        return real(meta)
+
+    monkeypatch.setattr(snapshots, "open", open_snapshot)
+    cluster.wire.cut.clear()
+    assert (await follower.barrier(), failures, leader.is_leader) == (2, [], True)
+
+
+async def test_a_purge_says_that_it_cannot_start_a_segment(cluster, monkeypatch):
+    node = await alone(cluster)
+    monkeypatch.setattr(node._wal, "roll", Mock(side_effect=OSError("bad")))
+    with pytest.raises(RaftError, match=r"^cannot create a new log segment: bad$"):
+        await node.purge()
+
+
+async def test_a_disk_that_returns_damaged_keeps_the_member_halted(cluster, monkeypatch):
+    node = await alone(cluster)
+    cluster.disks["a"].fail_sync = OSError(errno.EIO, "bad")
+    await asyncio.gather(node.propose(b"x"), return_exceptions=True)
+    monkeypatch.setattr("control.raft.node.Wal.open", opening := Mock(side_effect=LogDamagedError("a frame is lost")))
+    cluster.disks["a"].fail_sync = None
+    await asyncio.sleep(0.1)
+    assert (node.status().role, opening.call_count) == ("stopped", 1)
+    assert "a frame is lost" in node.status().problem == cluster.wire.ends["a"].problem_here

@@ -123,3 +123,12 @@ async def test_only_a_proposal_in_the_log_has_an_uncertain_outcome(registry):
     errors = [(str(error), error.leader, error.uncertain) for error in (outcome.exception() for outcome in outcomes)]
     assert errors == [("deposed", "b", False), ("deposed: the proposal may still be committed", "b", True)]
     assert (counts(registry, "proposals", "refused", "uncertain"), proposals.term) == ([3, 1], 0)
+
+
+async def test_a_restarted_member_does_not_reuse_the_contexts_of_its_last_process():
+    contexts = []
+    for seed in (1, 2):
+        barriers = Barriers(SeededEntropy(seed), RaftMetrics(CollectorRegistry()))
+        add(barriers)
+        contexts.append(ask(barriers))
+    assert abs(contexts[0] - contexts[1]) > 1 << 32

@@ -426,3 +426,14 @@ def test_a_closed_log_takes_no_writes(disk: MemoryFiles) -> None:
     for write in (wal.roll, lambda: wal.save(batch())):
         with pytest.raises(OSError, match=r"^the log is closed after a failed write$"):
             write()
+
+
+def test_a_segment_whose_first_frame_was_interrupted_is_dropped(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    wal.save(batch(*entries_from(1, 2)))
+    wal.roll()
+    disk.open(newest_segment(disk)).write(0, bytes(SEGMENT))
+    wal, stored = reopened(disk)
+    assert list(stored.entries) == entries_from(1, 2)
+    wal.save(batch(*entries_from(3, 1)))
+    assert list(reopened(disk)[1].entries) == entries_from(1, 3)

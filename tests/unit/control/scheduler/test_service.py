@@ -382,3 +382,21 @@ async def test_the_loop_binds_a_pod_that_arrives_while_it_sleeps(cluster):
     loop.cancel()
     await asyncio.gather(loop, return_exceptions=True)
     assert (await cluster.client.get(Pod, "p", "default")).spec.node_name == "a"
+
+
+async def test_a_pod_that_stalls_the_scheduler_is_set_aside(cluster, monkeypatch):
+    await cluster.add("p")
+    before, error = cluster.get("p"), service.SetAsideError("too slow")
+    monkeypatch.setattr(service, "WATCHDOG", Mock(**{"call.side_effect": error}))
+    assert [await cluster.round(), await cluster.round(600)] == [True, False]
+    cluster.recorder.record.assert_called_once_with(
+        reference(before), "Warning", service.SET_ASIDE, str(error), cause=before.metadata.revision
+    )
+
+
+async def test_a_round_that_cannot_write_is_repeated(cluster, monkeypatch):
+    await cluster.add("p", "2")
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster.scheduler._client, "batch", Mock(side_effect=RuntimeError("bug")))
+        await cluster.round()
+    assert [await cluster.round(), await cluster.round(1)] == [False, True]

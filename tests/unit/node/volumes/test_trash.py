@@ -294,3 +294,26 @@ async def test_a_copy_and_its_original_share_a_new_version(host, in_use):
     copy = lineage.before_copy(host.volume(), in_use=in_use)
     assert (copy.versions[0], len(copy.versions), copy.changed) == ("a", 2, False)
     assert recorded(host) == Lineage(copy.versions, changed=in_use)
+
+
+async def test_notes_and_lineages_are_synced_before_data_is_replaced(host, monkeypatch):
+    host.write(lineage={"versions": ["a"]})
+    for module in (replaced, lineage):
+        monkeypatch.setattr(module, "write_atomically", Mock())
+    replaced.new_place(host.volume(), host.notes)
+    for module in (replaced, lineage):
+        assert module.write_atomically.call_args.kwargs == {"durable": True}
+
+
+async def test_a_copy_gets_no_lineage_that_its_original_cannot_record(host, monkeypatch):
+    host.write(lineage={"versions": ["a"]})
+    monkeypatch.setattr(lineage, "write_atomically", Mock(side_effect=OSError("full")))
+    assert lineage.before_copy(host.volume(), in_use=False) == Lineage()
+
+
+async def test_a_disk_that_cannot_be_measured_is_reported_and_nothing_is_erased(host, monkeypatch):
+    host.delete()
+    monkeypatch.setattr(Trash, "_victims", Mock(side_effect=OSError("bad")))
+    await host.tick()
+    assert "pvc-1" in host.names()
+    assert f"{ABOUT} in the trash cannot be cleaned up, will retry: bad" in str(host.events.mock_calls)

@@ -80,3 +80,14 @@ async def test_a_write_without_a_client_is_managed_by_its_actor_or_its_user(api)
         (entry,) = json.loads(response.object.json)["metadata"]["managedFields"]
         assert (entry["manager"], entry["operation"], entry["apiVersion"]) == (manager, "Update", "apps/v1")
         assert entry["time"] == api.context.time().timestamp
+
+
+async def test_an_untracked_object_gets_the_entries_that_an_update_sends(api):
+    async def entries_after(sent):
+        patched = await api.client.patch("deployments", "web", {"metadata": {"managedFields": sent}}, "default")
+        return patched["metadata"].get("managedFields", [])
+
+    await Patcher(api).create(DEPLOYMENT)
+    entry = {"manager": "m", "operation": "Apply", "apiVersion": "apps/v1", "fieldsType": "FieldsV1"}
+    entry["fieldsV1"] = {"f:spec": {"f:replicas": {}}}
+    assert [await entries_after([{}]), await entries_after([entry])] == [[], [entry]]

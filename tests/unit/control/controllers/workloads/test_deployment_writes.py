@@ -364,3 +364,10 @@ def test_the_finer_steps_of_the_deletion_order(pod):
         costing("t", "1", node="n", since=NOON),
     ]
     assert all(deletion_rank(one, {}) < deletion_rank(other, {}) for one, other in itertools.pairwise(ranked))
+
+
+@pytest.mark.parametrize(("replicas", "sizes"), [(4, {"s1": 2, "s2": 3}), (2, {"s1": 1, "s2": 2})])
+def test_of_two_equal_sets_the_newer_grows_and_the_older_shrinks(deployment, owned, replicas, sizes):
+    notes = {f"{PREFIX}desired-replicas": "3", f"{PREFIX}max-replicas": "4"}
+    sets = [owned(revision, 2, notes=notes) for revision in (1, 2)]
+    assert rollout.proportions(deployment(replicas, strategy=SURGE_1), sets) == sizes

@@ -322,3 +322,20 @@ def test_a_cron_job_that_is_being_deleted_starts_nothing(now):
     tick = cronjobs.cron()
     deleting = msgspec.structs.replace(tick, metadata=msgspec.structs.replace(tick.metadata, deletion_timestamp=NOON))
     assert cronjob.reconcile(cronjob.View(deleting, ()), now).intents == ()
+
+
+@pytest.mark.parametrize(
+    ("suspend", "condition_status", "began", "expected"),
+    [
+        (False, "", BEGAN, BEGAN),
+        (False, "False", BEGAN, BEGAN),
+        (False, "True", BEGAN, NOON),
+        (False, "True", None, NOON),
+        (True, "", BEGAN, None),
+        (True, "True", None, None),
+    ],
+)
+def test_only_suspending_and_resuming_change_the_start_time(now, suspend, condition_status, began, expected):
+    conditions = [{"type": "Suspended", "status": condition_status}] if condition_status else []
+    work = job({"startTime": began, "conditions": conditions, "active": 5}, suspend=suspend)
+    assert status_of(reconcile(View(work, ()), now)).get("startTime") == expected

@@ -158,3 +158,20 @@ async def test_a_refused_scaling_is_reported_and_leaves_the_history(cluster, now
     cluster.delete(autoscaler())
     cluster.put(autoscaler())
     assert (await cluster.observe()).history is None
+
+
+def test_a_surge_causes_an_extra_round(cluster):
+    cluster.controller._surges.on_surge(("default", "h"))
+    cluster.enqueue.assert_called_once_with(("default", "h"), 0, podautoscaler.SURGE_BATCH_S)
+
+
+@pytest.mark.parametrize(
+    ("api_version", "group", "resource"), [("apps/v1", "apps", "things.apps"), ("v1", "", "things")]
+)
+def test_a_kind_is_found_by_its_group(cluster, api_version, group, resource):
+    cluster.informers.find = lambda *key: SimpleNamespace(resource="things") if key == (group, "Thing") else None
+    assert cluster.controller._resource_of(api_version, "Thing") == resource
+
+
+async def test_an_autoscaler_that_is_gone_has_no_round(cluster):
+    assert await cluster.observe() is None
