@@ -179,6 +179,8 @@ def test_the_class_traefik_works_only_with_the_default_for_k3s():
     )
     (warning,) = verdict(ingress, cluster()).warnings
     assert warning.startswith("the class traefik has no effect in a cluster without the default k3s-compatibility")
+    own = document("IngressClass", "traefik", spec={"controller": "traefik.io/ingress-controller"})
+    assert verdict(ingress, cluster(own)).warnings == []
     adopted = cluster(annotated("Namespace", foreign.ENABLED, "true", "kube-system"))
     assert "server-snippet is not allowed" in verdict(ingress, adopted).refusal
     assert verdict(None, adopted, old=ingress).refusal == ""

@@ -257,3 +257,10 @@ async def test_a_disk_that_returns_damaged_keeps_the_member_halted(cluster, monk
     await asyncio.sleep(0.1)
     assert (node.status().role, opening.call_count) == ("stopped", 1)
     assert "a frame is lost" in node.status().problem == cluster.wire.ends["a"].problem_here
+
+
+async def test_a_member_says_how_much_of_a_snapshot_it_has_received(cluster):
+    node = await alone(cluster)
+    meta = SnapshotMeta(9, 2, node._core.membership)
+    await node.receive_snapshot(meta, 0, b"abc")
+    assert await node.incoming_size(meta) == 3

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import random
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
@@ -437,3 +438,24 @@ def test_a_segment_whose_first_frame_was_interrupted_is_dropped(disk: MemoryFile
     assert list(stored.entries) == entries_from(1, 2)
     wal.save(batch(*entries_from(3, 1)))
     assert list(reopened(disk)[1].entries) == entries_from(1, 3)
+
+
+def test_a_value_that_looks_like_a_frame_does_not_hide_damage_or_invent_it(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    start = end_of_frames(disk)
+    wal.save(batch(Entry(1, 1, MAGIC.to_bytes(4, "little") * 3)))
+    wal.save(batch(*entries_from(2, 1)))
+    segment, last = disk.open(newest_segment(disk)), end_of_frames(disk) - 2 * ALIGN
+    segment.write(start + HEADER.size, b"\xff")
+    with pytest.raises(LogDamagedError, match="later frames exist"):
+        reopened(disk)
+    segment.write(last, b"\xff" * ALIGN)
+    assert not reopened(disk)[1].entries
+
+
+def test_closing_twice_closes_the_segment_once(disk: MemoryFiles) -> None:
+    wal, _ = reopened(disk)
+    file = wal._file = Mock()
+    wal.close()
+    wal.close()
+    file.close.assert_called_once_with()

@@ -288,3 +288,10 @@ def test_of_equally_important_pods_the_younger_is_the_victim(table):
         nodes.place(pod(name, cpu="2", metadata={"creationTimestamp": created}), "a")
     chosen = preempt.preempt(nodes, pod(cpu="2", priority=1), Profile(), FilterCache(), lambda _: frozenset())
     assert [victim.name for victim in chosen.victims] == ["a-young"]
+
+
+def test_a_victim_need_not_request_what_the_pod_lacks(table):
+    nodes = table(node("a", pods="1"))
+    nodes.place(pod("idle"), "a")
+    chosen = preempt.preempt(nodes, pod(cpu="1", priority=1), Profile(), FilterCache(), lambda _: frozenset())
+    assert [victim.name for victim in chosen.victims] == ["idle"]

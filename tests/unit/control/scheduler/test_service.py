@@ -7,6 +7,7 @@ import itertools
 from unittest.mock import Mock
 
 import pytest
+from prometheus_client import REGISTRY
 
 from control.scheduler import service
 from control.scheduler.service import Scheduler, VolumeCaches
@@ -400,3 +401,18 @@ async def test_a_round_that_cannot_write_is_repeated(cluster, monkeypatch):
         patch.setattr(cluster.scheduler._client, "batch", Mock(side_effect=RuntimeError("bug")))
         await cluster.round()
     assert [await cluster.round(), await cluster.round(1)] == [False, True]
+
+
+async def test_attempts_are_counted_by_profile_and_result(cluster):
+    def counts():
+        labels = (
+            {"profile": "default-scheduler", "result": result} for result in ("scheduled", "unschedulable", "error")
+        )
+        return [REGISTRY.get_sample_value("steersman_scheduler_attempts_total", one) or 0 for one in labels]
+
+    before = counts()
+    for name, cpu in (("small", "1"), ("large", "2"), ("larger", "3")):
+        await cluster.add(name, cpu)
+    cluster.fail_next_batch()
+    await cluster.round()
+    assert [after - earlier for after, earlier in zip(counts(), before, strict=True)] == [1, 2, 1]

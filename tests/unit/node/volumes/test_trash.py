@@ -11,7 +11,7 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import lineage, provisioned, replaced, trashfiles
+from node.volumes import lineage, provisioned, replaced, staging, trashfiles
 from node.volumes.room import FREEING_S, STALLED_S, Room
 from node.volumes.trash import TICK_S, Trash
 from steersman.clock import ManualClock
@@ -317,3 +317,10 @@ async def test_a_disk_that_cannot_be_measured_is_reported_and_nothing_is_erased(
     await host.tick()
     assert "pvc-1" in host.names()
     assert f"{ABOUT} in the trash cannot be cleaned up, will retry: bad" in str(host.events.mock_calls)
+
+
+def test_an_image_frees_its_blocks_but_not_its_holes(tmp_path):
+    image = staging.image_at(tmp_path / "pvc-1")
+    image.write_bytes(b"x" * MIB)
+    os.truncate(image, 9 * MIB)
+    assert trashfiles.usage(Mock(path=str(tmp_path / "pvc-1"))) == (image.stat().st_blocks * 512, 0)

@@ -371,3 +371,9 @@ def test_of_two_equal_sets_the_newer_grows_and_the_older_shrinks(deployment, own
     notes = {f"{PREFIX}desired-replicas": "3", f"{PREFIX}max-replicas": "4"}
     sets = [owned(revision, 2, notes=notes) for revision in (1, 2)]
     assert rollout.proportions(deployment(replicas, strategy=SURGE_1), sets) == sizes
+
+
+def test_the_larger_set_shrinks_first(deployment, owned):
+    notes = {f"{PREFIX}desired-replicas": "9", f"{PREFIX}max-replicas": "20"}  # so each share exceeds the change
+    sets = [owned(1, 3, notes=notes), owned(2, 7, notes=notes)]
+    assert rollout.proportions(deployment(8, strategy=SURGE_1), sets) == {"s1": 3, "s2": 6}

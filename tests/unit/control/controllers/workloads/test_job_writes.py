@@ -339,3 +339,16 @@ def test_only_suspending_and_resuming_change_the_start_time(now, suspend, condit
     conditions = [{"type": "Suspended", "status": condition_status}] if condition_status else []
     work = job({"startTime": began, "conditions": conditions, "active": 5}, suspend=suspend)
     assert status_of(reconcile(View(work, ()), now)).get("startTime") == expected
+
+
+def test_the_first_index_beyond_the_completions_is_surplus():
+    pods = [job_pod(f"p{index}", index=index) for index in (2, 3)]
+    assert [one.name for one in job_pods.surplus(job(**INDEXED), pods, 3)] == ["p3"]
+
+
+def test_a_job_says_that_too_many_of_its_pods_are_pending(now, monkeypatch):
+    monkeypatch.setattr("control.controllers.workloads.pods.PENDING_LIMIT", 1)
+    work = job(parallelism=2)
+    result = reconcile(View(work, (job_pod("p", "Pending"),)), now)
+    text = "1 pods are Pending, and no more are created until they start. Add nodes, or request fewer pods"
+    assert (of(result, Create), of(result, RecordEvent)) == ([], [event(work, f"Warning TooManyPendingPods {text}")])

@@ -67,6 +67,7 @@ def test_only_a_new_spec_causes_an_extra_round(cluster):
         ({"type": "Object", "object": METRIC | {"describedObject": autoscaler().spec.scale_target_ref.to_dict()}},
          "object", (autoscaler().spec.scale_target_ref, "m", parse("a=b")), "value"),
         (EXTERNAL, "external", ("m", parse("a=b")), "value"),
+        ({"type": "External", "external": METRIC | {"metric": {"name": "m"}}}, "external", ("m", None), "value"),
     ],
 )  # fmt: skip
 async def test_each_kind_of_metric_asks_its_source(cluster, pod, metric, source, arguments, field):

@@ -222,3 +222,12 @@ async def test_an_updater_keeps_its_fields_and_the_owner_of_a_part_loses_an_atom
         ("other", ".any"),
         ("me", ".atom .pair.x"),
     ]
+
+
+@pytest.mark.parametrize(
+    ("live", "config", "merged"),
+    [("ab", "ba", "ba"), ("abcgf", "cdef", "abcgdef"), ("cdef", "ace", "acdef"), ("abcd", "1b2d", "a1bc2d")],
+)
+def test_applied_items_keep_their_order_between_the_others(live, config, merged):
+    live, config, merged = ({"set": list(map(ord, items))} for items in (live, config, merged))
+    assert merge(SHAPE, live, config) == merged
