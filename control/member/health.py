@@ -22,6 +22,7 @@ HOOK_PREFIX: Final = "poststarthook/"
 # name matches any object of the kind.
 BOOTSTRAP_HOOKS: Final[Mapping[str, tuple[str, str, str]]] = {
     f"{HOOK_PREFIX}bootstrap-controller": ("Namespace", "", "default"),
+    f"{HOOK_PREFIX}start-system-namespaces-controller": ("Namespace", "", "kube-system"),
     f"{HOOK_PREFIX}scheduling/bootstrap-system-priority-classes": ("PriorityClass", "", ""),
     f"{HOOK_PREFIX}rbac/bootstrap-roles": ("ClusterRoleBinding", "", ""),
     f"{HOOK_PREFIX}start-cluster-authentication-info-controller": (
@@ -30,7 +31,8 @@ BOOTSTRAP_HOOKS: Final[Mapping[str, tuple[str, str, str]]] = {
         AUTHENTICATION_CONFIG_MAP,
     ),
     f"{HOOK_PREFIX}kube-apiserver-autoregistration": ("APIService", "", ""),
-    f"{HOOK_PREFIX}apiservice-status-available-controller": ("APIService", "", ""),
+    f"{HOOK_PREFIX}apiservice-status-local-available-controller": ("APIService", "", ""),
+    f"{HOOK_PREFIX}apiservice-status-available-controller": ("APIService", "", ""),  # its name in older versions
     "autoregister-completion": ("APIService", "", ""),
 }
 # Kubernetes' informer hooks, by the component that does the same work here.
@@ -39,11 +41,17 @@ INFORMER_HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
     "aggregation": (
         "start-kube-aggregator-informers",
         "apiservice-registration-controller",
+        "apiservice-status-remote-available-controller",
         "apiservice-openapi-controller",
     ),
 }
 # Hooks that need only the member's own store.
-STORE_HOOKS: Final = ("generic-apiserver-start-informers", "start-kube-apiserver-admission-initializer")
+STORE_HOOKS: Final = (
+    "generic-apiserver-start-informers",
+    "start-apiserver-admission-initializer",
+    "start-kube-apiserver-admission-initializer",  # its name in older versions
+    "start-service-ip-repair-controllers",  # an address is stored in its Service's transaction, so nothing is repaired
+)
 
 
 def checks(
