@@ -15,6 +15,7 @@ import yaml
 from tests.upstream.specs import Spec
 
 FILE: Final = Path(__file__).with_suffix(".yaml")
+ERROR: Final = re.compile(r"^  \[(?:FAILED|PANICKED|TIMEDOUT)\] in \[", re.MULTILINE)
 
 
 class Outcome(StrEnum):
@@ -82,5 +83,7 @@ class Expected:
         return ""
 
     def _failed_as_listed(self, spec: Spec, entry: Entry) -> bool:
+        """A second error, as in the spec's clean-up, is not the listed one."""
         log = spec.log(self._logs)
-        return log.exists() and bool(re.search(entry.failure, log.read_text(errors="replace")))
+        output = log.read_text(errors="replace") if log.exists() else ""
+        return bool(re.search(entry.failure, output)) and len(ERROR.findall(output)) <= 1

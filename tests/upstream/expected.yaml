@@ -5,11 +5,6 @@
 #   family: true        `spec` is the beginning of several names.
 #   only_if             A shell command. The entry applies only on machines where it succeeds.
 
-- spec: "[sig-api-machinery] health handlers should contain necessary checks"
-  cause: difference
-  reason: It expects the names of kube-apiserver's internal start-up hooks. A member has no such hooks.
-  failure: 'missing required /healthz.*: map\[(\[\+\]poststarthook/\S+ ok:\{\} ?)+\]'
-
 - spec: "[sig-cluster-lifecycle] [Feature:BootstrapTokens] should delete the signed bootstrap tokens from clusterInfo ConfigMap when bootstrap token is deleted"
   cause: difference
   reason: Bootstrap tokens are not supported.
@@ -64,7 +59,7 @@
 - spec: "[sig-node] kubelet Clean up pods on node kubelet should be able to delete 10 pods per node in 1m0s."
   cause: difference
   reason: It polls the kubelet's debugging path /runningpods, which is not served.
-  failure: 'Error checking running pods .* could not find the requested resource'
+  failure: '(?s)Error checking running pods [^\n]* could not find the requested resource.*\[FAILED\] context deadline exceeded\n'
 
 - spec: "[sig-node] PrivilegedPod [NodeConformance] should enable privileged commands [LinuxOnly]"
   cause: machine

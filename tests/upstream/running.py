@@ -72,7 +72,8 @@ class _Process:
             if spec in self._unreported
         ]
         if code is not None:
-            outcome = Outcome.FAILED if len(self.batch) == 1 and ginkgo.SUITE_FAILED.search(output) else Outcome.BROKEN
+            is_cause = len(self.batch) == 1 and ginkgo.SUITE_FAILED.search(output) and ginkgo.PASSED.search(output)
+            outcome = Outcome.FAILED if is_cause else Outcome.BROKEN
             ended += [self._end(spec, outcome, output) for spec in list(self._unreported)]
         return ended
 

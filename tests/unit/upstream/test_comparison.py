@@ -59,6 +59,7 @@ def test_only_the_expected_outcomes_are_accepted(listed, spec, accepted):
     [
         ("resize up", "no capability", True),
         ("resize up", "wrong size", False),
+        ("resize up", "no capability\n  [FAILED] in [It]\n  [FAILED] in [AfterEach]", False),
         ("resize up", None, False),
         ("restart", "no capability", False),
         ("resize up [Conformance]", "no capability", False),

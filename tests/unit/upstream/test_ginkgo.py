@@ -70,6 +70,10 @@ def test_a_failure_after_the_suite_belongs_to_its_only_spec(run):
     assert (end.outcome, AFTERWARDS in end.log.read_text()) == (Outcome.FAILED, True)
 
 
+def test_a_spec_that_failed_does_not_explain_a_failure_after_the_suite(run):
+    assert [end.outcome for end in run([A], output((A, FAILED)) + AFTERWARDS, "exit 1")] == [Outcome.BROKEN]
+
+
 def test_a_spec_is_reported_with_its_own_log_while_its_process_still_runs(run):
     first, second = run([A, B], output((A, PASSED), (B, PASSED)), 'until [ -e "$1" ]; do sleep 0.01; done')
     assert (first.outcome, second.outcome) == (Outcome.PASSED, Outcome.PASSED)
