@@ -75,7 +75,7 @@ def warnings(resource: Resource, document: Document) -> list[str]:
 
 _CONSEQUENCES: Final = {
     Effect.NONE: "",
-    Effect.WAITS: ". In new clusters, pods that need it will not start",
+    Effect.WAITS: ". Pods that need it will not start, unless the cluster has kept an older default",
     Effect.BLOCKS: ". Pods that need it will not start",
 }
 

@@ -44,7 +44,7 @@ def explain(view: View, namespace: str, message: str) -> Explanation:
         return wrong(
             "",
             f"it violates the Pod Security level {violation['level']} of its namespace: {message[violation.end() :]}",
-            f"set the securityContext that this level requires, or relax the label {ENFORCE} of namespace {namespace}",
+            f"change the pod so that it meets this level, or relax the label {ENFORCE} of namespace {namespace}",
             Field(f"metadata.labels[{ENFORCE}]", "Namespace", namespace, if_unset=True),
         )
     if _OUT_OF_RANGE.search(message):

@@ -54,7 +54,7 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
         (
             'pods "a" is forbidden: violates PodSecurity "restricted:latest": runAsNonRoot != true',
             "Namespace default: metadata.labels",
-            "set the securityContext",
+            "change the pod so that it meets this level",
         ),
         (
             'User "system:serviceaccount:default:robot" cannot create resource "pods" in API group "" in the namespace "default"',
