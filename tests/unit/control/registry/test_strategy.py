@@ -338,8 +338,10 @@ def test_fields_that_nobody_acts_on_get_a_warning(client: Any, pod: Any) -> None
     warnings = prepare_create(resource, document, client.context)
     assert warnings == [
         "spec.securityContext.windowsOptions is stored but has no effect: Steersman does not implement it yet",
-        "spec.volumes[*].fc is stored but has no effect: Steersman does not implement it yet"
-        ". Pods that need it will not start",
+        (
+            "spec.volumes[*].fc is stored but has no effect: Steersman does not implement it yet. "
+            "Pods that need it will not start"
+        ),
     ]
     assert document["spec"]["volumes"] == [{"name": "a", "fc": {"targetWWNs": ["5"], "lun": 0}}]
 
