@@ -27,7 +27,7 @@ from tests.mutation.reach import Lines, Reach
 from tests.mutation.session import Session, collect
 
 SIZE: Final = 300
-MINIMUM_SCORE: Final = 0.60  # an estimate; set it 6 points (three standard deviations) below a full run's score
+MINIMUM_SCORE: Final = 0.85  # over three standard deviations of a sample below the score in docs/internals/testing.md
 BUDGET_S: Final = 5.0  # of CPU time for the tests of one mutant; most of a run is spent on survivors
 
 

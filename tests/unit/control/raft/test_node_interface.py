@@ -195,7 +195,7 @@ async def test_a_follower_that_installs_a_snapshot_can_be_read_at_once(cluster):
     await leader.propose(b"x")
     await leader.purge()
     cluster.wire.cut.clear()
-    assert await follower.barrier() == 2
+    assert await follower.barrier() == follower.snapshot()[0].index == 2
     assert (value(leader.metrics.snapshots, "sent"), value(follower.metrics.snapshots, "installed")) == (1, 1)
 
 
