@@ -48,6 +48,7 @@ INFORMER_HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
 # Hooks that need only the member's own store.
 STORE_HOOKS: Final = (
     "generic-apiserver-start-informers",
+    "storage-readiness",
     "start-apiserver-admission-initializer",
     "start-kube-apiserver-admission-initializer",  # its name in older versions
     "start-service-ip-repair-controllers",  # an address is stored in its Service's transaction, so nothing is repaired

@@ -214,7 +214,7 @@ async def test_health_names_what_kubernetes_checks_after_a_start(api: Api, path:
         start-cluster-authentication-info-controller start-kube-aggregator-informers apiservice-registration-controller
         apiservice-status-available-controller kube-apiserver-autoregistration apiservice-openapi-controller
         start-apiserver-admission-initializer start-system-namespaces-controller start-service-ip-repair-controllers
-        apiservice-status-local-available-controller apiservice-status-remote-available-controller
+        apiservice-status-local-available-controller apiservice-status-remote-available-controller storage-readiness
     """
     wanted = {"ping", "log", "etcd", "autoregister-completion", *(f"poststarthook/{hook}" for hook in hooks.split())}
     assert not wanted - names
