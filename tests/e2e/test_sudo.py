@@ -86,7 +86,7 @@ def test_the_reason_and_the_prompt_go_to_the_terminal_while_input_and_output_are
 def test_ctrl_c_at_the_prompt_ends_the_command_without_a_traceback(station: Workstation) -> None:
     set_sudoers(station, WITH_PASSWORD)
     with typed(station, DOWN) as terminal:
-        terminal.answer_prompt("\x03\n")  # sudo notices a signal from just before its read only when the read ends
+        terminal.answer_prompt("\x03")
         assert terminal.exit_code() != 0
     assert "Traceback" not in terminal.screen
 
