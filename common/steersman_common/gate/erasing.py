@@ -1,0 +1,103 @@
+"""The gate's rules for actions that destroy a volume's data.
+
+Data is erased only on behalf of the volume that owns it, and only while nothing else uses it. Objects can be outdated:
+an agent may have started from saved state, or the cluster from a snapshot. So the description beside the data, which
+names its last user, outranks them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import NamedTuple
+
+
+class PathUser(NamedTuple):
+    """A volume or a pod that refers to a path of a node. `name` is for messages, such as "the volume rescued"."""
+
+    name: str
+    path: str
+
+
+def is_part_of(path: str, data: str) -> bool:
+    """Whether a path is a volume's directory, lies in it, or is its disk image.
+
+    A path above the directory does not count, or one monitoring pod that mounts `/` would keep all data forever.
+    """
+    return PurePosixPath(path).is_relative_to(data) or PurePosixPath(path) == PurePosixPath(f"{data}.img")
+
+
+def _other_user(path: str, users: Sequence[PathUser]) -> str:
+    for user in users:
+        if is_part_of(user.path, path):
+            return f"{user.name} uses {user.path}"
+    return ""
+
+
+@dataclass(frozen=True, slots=True)
+class Erase:
+    """Erase the data of a deleted volume.
+
+    Attributes:
+        users: the other volumes and the pods that refer to paths of the node.
+        is_own_path: whether the path was provisioned for the volume, or adopted by it.
+        owners: the UIDs that the volume has had.
+        last_user: the UID in the description beside the data; None if none is recorded.
+        is_confirmed: whether the control plane has given up the volume. If not, it may just have been restored.
+    """
+
+    path: str
+    users: Sequence[PathUser]
+    is_own_path: bool = True
+    owners: Collection[str] = ()
+    last_user: str | None = None
+    is_confirmed: bool = True
+    is_shared: bool = False
+
+    def refusal(self) -> str:
+        if not self.is_own_path:
+            return f"{self.path} was not provisioned for it"
+        if user := _other_user(self.path, self.users):
+            return user
+        if self.last_user is not None and self.last_user not in self.owners:
+            return "a newer PersistentVolume or a pod has used its data"
+        if not self.is_confirmed and (self.is_shared or self.last_user is None):
+            return "the control plane has not confirmed its erasure"
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
+class Overwrite:
+    """Put new data at a volume's path.
+
+    Attributes:
+        users: the other volumes, the trashed volumes and the pods that refer to paths of the node.
+        pods: the names of the pods that use the volume's claim, if the volume has data.
+    """
+
+    path: str
+    users: Sequence[PathUser]
+    pods: Sequence[str] = ()
+
+    def refusal(self) -> str:
+        if user := _other_user(self.path, self.users):
+            return f"{user}: choose another node, or restore a backup into a new claim with --into"
+        if self.pods:
+            return f"the pod {self.pods[0]} uses the volume: stop the pod first"
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
+class Format:
+    """Create a file system on a hand-made volume's device. `signatures` are the tags that blkid has found on it."""
+
+    device: str
+    signatures: Collection[str]
+
+    def refusal(self) -> str:
+        if "TYPE" in self.signatures:
+            return f"{self.device} already has a file system"
+        if self.signatures:
+            return f"{self.device} contains a partition table, not a file system: use the path of a partition"
+        return ""
