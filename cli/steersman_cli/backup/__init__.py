@@ -2,6 +2,8 @@
 
 restic.py       runs restic
 catalog.py      what a backup consists of, and finding, verifying and pruning backups
+history.py      which copies of which data the backups have
+choice.py       decides which copy of a claim is restored
 create.py       makes a backup
 selection.py    decides which volumes are saved, and which of them together
 hooks.py        runs the pods' pre-backup and post-backup hooks

@@ -13,6 +13,9 @@ bytes than its tag `size` says: an archive was deleted with restic, or an earlie
 
 Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
 with a wrong date neither stays the latest, nor is pruned as the oldest.
+
+The status says whether everything was saved. Whether a volume's files are from one moment is a property of its copy:
+the tag `live` counts a backup's live copies, and the tags `live.VOLUME` name them. Earlier versions ignore these tags.
 """
 
 from __future__ import annotations
@@ -45,6 +48,9 @@ CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
 COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
 LACKS_ONLY_VOLUMES: Final = "lacks=volumes"  # tag of a partial backup that has all objects and images
+LIVE_TAG: Final = "live"
+MAX_LIVE_TAGS: Final = 200  # more might not fit into a command line, so such a backup gets none and has to be opened
+LIVE, SHARED, ACCEPTED = "live", "shared", "accepted"  # the kinds of live copies
 LATEST: Final = "latest"
 # The subject under which `verify` reports damage that may not affect the verified backup.
 REPOSITORY: Final = "the repository"
@@ -66,7 +72,7 @@ class Part(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
-    """A volume in a backup. `claim` is "namespace/name". `live_reason` says why it is not a point-in-time copy."""
+    """A volume in a backup. `claim` is "namespace/name". `live_reason` says why it is not a consistent copy."""
 
     name: str
     claim: str
@@ -74,6 +80,16 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
     part: Part
     live_reason: str = ""
     lineage: str = ""  # see `steersman_common.lineage`; "": unknown
+    live_accepted: bool = False  # whether the claim accepted live copies
+
+    @property
+    def liveness(self) -> str:
+        """The kind of live copy that this is; "" if it is consistent."""
+        if not self.live_reason:
+            return ""
+        if self.live_accepted:
+            return ACCEPTED
+        return LIVE if self.node else SHARED
 
 
 class Omission(msgspec.Struct, frozen=True):
@@ -226,6 +242,8 @@ def finish(
     earlier = (_order(s) + 1 for s in stored if s["hostname"] == manifest.cluster and "status" in tags_of(s))
     tags += [f"order={max([int(parse_time(manifest.time).timestamp()), *earlier])}"]
     tags += [LACKS_ONLY_VOLUMES] if lacks_only_volumes else []
+    live = [f"{LIVE_TAG}.{volume.name}={volume.liveness}" for volume in manifest.volumes if volume.liveness]
+    tags += [f"{LIVE_TAG}={len(live)}", *live] if len(live) <= MAX_LIVE_TAGS else []
     if {part.file for part in manifest.parts} - set(archives_of(stored, manifest.id)):
         raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
     with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:

@@ -1,0 +1,155 @@
+"""Reads which copies of which data the backups have, and finds a claim's copy among them.
+
+The tags of restic's snapshots have these facts. Backups of version 0.6.0 and older lack the tags for live copies, so
+they are opened, which takes about a second each.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import PureWindowsPath
+from typing import Final, NamedTuple
+
+import msgspec
+
+from steersman.document import Document
+from steersman_cli.backup import catalog, choice, images
+from steersman_cli.backup.catalog import DAMAGED, Backup, DamagedError, SavedVolume, Summary, tags_of
+from steersman_cli.backup.restic import BackupError, Restic
+from steersman_cli.backup.selection import of_kind
+from steersman_common.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.volumedata import data_id
+
+READERS: Final = 4  # how many backups are opened at once; each restic needs about 100 MiB
+NO_VOLUMES: Final = (catalog.CLUSTER_FILE, images.FILE)
+
+
+class Entry(NamedTuple):
+    """A backup with its copies."""
+
+    summary: Summary
+    copies: list[SavedCopy]
+
+
+class Found(NamedTuple):
+    """The copy of a claim that a restore uses.
+
+    Attributes:
+        saved: the volume in `backup`, for a `VolumeRestorer` of that backup.
+        copy: its backup's ID and time, the claim that it was saved as, and whether it `is_consistent`.
+        warnings: what the user must be told, with the commands for the copies that were not chosen.
+    """
+
+    backup: Backup
+    saved: SavedVolume
+    copy: SavedCopy
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
+class History:
+    """Backups with their copies, oldest first. Its methods block, and raise BackupError."""
+
+    restic: Restic
+    snapshots: Sequence[Document]
+    entries: Sequence[Entry]
+    _opened: dict[str, Backup] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, restic: Restic) -> History:
+        snapshots, summaries = catalog.inventory(restic)
+        by_backup = defaultdict[str, list[Document]](list)
+        for snapshot in snapshots:
+            by_backup[tags_of(snapshot).get("backup", "")].append(snapshot)
+        with ThreadPoolExecutor(READERS) as pool:
+            entries = list(pool.map(lambda summary: _entry(restic, summary, by_backup[summary.id]), summaries))
+        return cls(restic, snapshots, entries)
+
+    def of_cluster(self, uid: str) -> History:
+        """The backups of the cluster whose namespace kube-system has this UID."""
+        entries = [entry for entry in self.entries if entry.summary.cluster_uid == uid]
+        return History(self.restic, self.snapshots, entries)
+
+    @cached_property
+    def copies(self) -> list[SavedCopy]:
+        return [copy for entry in self.entries for copy in entry.copies]
+
+    def open(self, backup_id: str) -> Backup:
+        if backup_id not in self._opened:
+            summary = catalog.select([entry.summary for entry in self.entries], backup_id)
+            self._opened[backup_id] = catalog.open_listed(self.restic, summary, self.snapshots)
+        return self._opened[backup_id]
+
+    def find(self, holder: Holder) -> Found | None:
+        """The copy to restore for a claim and its data ID, or None. Call it on the history of one cluster.
+
+        If there is none, `choice.choose(self.copies, holder).other_data` has the claim's earlier data.
+        """
+        chosen = choice.choose(self.copies, holder)
+        if chosen.copy is None:
+            return None
+        backup = self.open(chosen.copy.backup)
+        warnings = list(choice.warnings(chosen, self.copies, str(holder)))
+        return Found(backup, saved_volume(backup, chosen.copy), chosen.copy, warnings)
+
+
+def saved_volume(backup: Backup, copy: SavedCopy) -> SavedVolume:
+    saved = backup.manifest.volume(copy.volume)
+    assert saved is not None
+    return saved
+
+
+def copies_in(backup: Backup) -> list[SavedCopy]:
+    """The copies that a backup's manifest lists."""
+    manifest = backup.manifest
+    data_ids = {volume["metadata"]["name"]: data_id(volume) for volume in of_kind(backup.objects, "PersistentVolume")}
+    return [
+        _with_liveness(
+            SavedCopy(manifest.id, manifest.time, saved.name, saved.claim, data_ids.get(saved.name, saved.name)),
+            saved.liveness,
+        )
+        for saved in manifest.volumes
+    ]
+
+
+def _with_liveness(copy: SavedCopy, liveness: str) -> SavedCopy:
+    if not liveness:
+        return copy
+    return copy._replace(
+        quality=Quality.LIVE, is_accepted=liveness == catalog.ACCEPTED, is_shared=liveness == catalog.SHARED
+    )
+
+
+def _entry(restic: Restic, summary: Summary, snapshots: Sequence[Document]) -> Entry:
+    """Describe a backup from its own restic snapshots. It is opened only if their tags do not say enough."""
+    tags = next(tags_of(snapshot) for snapshot in snapshots if snapshot["id"] == summary.snapshot)
+    copies = []
+    for snapshot in snapshots:
+        path, own_tags = PureWindowsPath(snapshot["paths"][0]), tags_of(snapshot)
+        if path.name not in NO_VOLUMES:
+            claim = own_tags.get("claim", "")
+            copies.append(SavedCopy(summary.id, summary.time, path.stem, claim, own_tags.get("data", path.stem)))
+    is_tagged = len(copies) == summary.volumes and (catalog.LIVE_TAG in tags or not copies)
+    if summary.cluster_uid and summary.status == DAMAGED:
+        quality = Quality.DAMAGED
+    elif summary.cluster_uid and is_tagged:
+        return Entry(summary, [_with_liveness(c, tags.get(f"{catalog.LIVE_TAG}.{c.volume}", "")) for c in copies])
+    else:
+        try:
+            backup = catalog.open_listed(restic, summary, snapshots)
+        except DamagedError:
+            summary, quality = msgspec.structs.replace(summary, status=DAMAGED), Quality.DAMAGED
+        except BackupError as error:
+            restic.warn(f"backup {summary.id} cannot be read, so none of its copies counts as consistent: {error}")
+            quality = Quality.UNKNOWN
+        else:
+            uid = summary.cluster_uid or catalog.cluster_uid(backup.objects)
+            summary = msgspec.structs.replace(summary, cluster_uid=uid)
+            if summary.status != DAMAGED:
+                return Entry(summary, copies_in(backup))
+            quality = Quality.DAMAGED
+    return Entry(summary, [copy._replace(quality=quality) for copy in copies])

@@ -1,0 +1,76 @@
+"""The copies of volumes in backups, as plain facts. Pruning and restores find a claim's data by the same rule.
+
+A claim's name does not identify its data, because the claim may have been created again. The data ID alone does not
+either: a claim that was restored under another name has the original's ID, and both go on to change.
+
+Every sequence of copies is in the order of their backups, oldest first. No rule compares times.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import NamedTuple
+
+
+class Quality(StrEnum):
+    """How far a saved copy can be trusted."""
+
+    CONSISTENT = "Consistent"  # its files are from one moment
+    LIVE = "Live"  # pods may have written while it was made, so its files may not match each other
+    UNKNOWN = "Unknown"  # only the backup's manifest can tell, and it could not be read
+    DAMAGED = "Damaged"  # its backup is damaged
+
+
+class SavedCopy(NamedTuple):
+    """One volume in one backup.
+
+    Attributes:
+        time: when the backup began. It is only for messages.
+        claim: as "namespace/name"; "" if the volume had none.
+        is_accepted: whether the claim accepted live copies when this live copy was made.
+        is_shared: whether this live copy is of a shared volume, whose writes cannot be stopped.
+    """
+
+    backup: str
+    time: str
+    volume: str
+    claim: str
+    data_id: str
+    quality: Quality = Quality.CONSISTENT
+    is_accepted: bool = False
+    is_shared: bool = False
+
+    @property
+    def is_consistent(self) -> bool:
+        return self.quality == Quality.CONSISTENT
+
+    @property
+    def is_restorable(self) -> bool:
+        return self.quality in (Quality.CONSISTENT, Quality.LIVE)
+
+
+class Holder(NamedTuple):
+    """A claim, a volume or a trashed volume whose data is looked for. A field is "" if it is unknown or absent."""
+
+    claim: str
+    data_id: str = ""
+    volume: str = ""
+
+    def __str__(self) -> str:
+        return f"claim {self.claim}" if self.claim else f"volume {self.volume}"
+
+    def owns(self, copy: SavedCopy) -> bool:
+        """Whether a copy was made of this holder's data, and not of another claim with the same data ID."""
+        is_same_volume = copy.volume == self.volume
+        if not self.data_id:
+            return is_same_volume
+        return copy.data_id == self.data_id and (is_same_volume or copy.claim == self.claim)
+
+
+def newest(copies: Iterable[SavedCopy]) -> SavedCopy | None:
+    return next(reversed(list(copies)), None)
+
+
+def newest_consistent(copies: Iterable[SavedCopy]) -> SavedCopy | None:
+    return newest(copy for copy in copies if copy.is_consistent)
