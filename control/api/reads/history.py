@@ -136,6 +136,7 @@ def _message(resource: Resource, key: str, entry: history.Entry) -> pb.HistoryEn
         changes=[pb.FieldChange(path=p, before=b, after=a) for p, b, a in history.as_strings(entry.changes)],
         before_forgotten=entry.before_forgotten,
         object=object_message,
+        create_revision=write.kv.create_revision,
     )
 
 

@@ -228,10 +228,17 @@ async def rounds(world: Any, count: int) -> None:
 async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_once(
     world: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    original = await bound_volume(world)
+    await bound_volume(world)  # of an earlier installation
+    await delete(world)
+    world.clock._now += dt.timedelta(hours=2)
+    record = {"name": "sh.helm.release.v1.db.v1", "namespace": "shop"}
+    await world.client.create({"apiVersion": "v1", "kind": "Secret", "metadata": record})
+    world.clock._now -= dt.timedelta(hours=2)
+    original = await provision(world)
     await delete(world)
     await provision(world)
     await delete(world)
+    await world.client.patch("secrets", record["name"], {"metadata": {"labels": {"status": "superseded"}}}, "shop")
     monkeypatch.setattr(package_claims, "list_trash", listings := Mock(wraps=listing.list_trash))
     revision = {"name": "db", "namespace": "shop", "revision": 1, "deployed_at": "2000-01-01T00:00:00Z"}
     manifests = [claim() | {"metadata": {"name": name}} for name in ("logs", "data")]
@@ -240,6 +247,16 @@ async def test_a_rollback_restores_the_first_deleted_claim_and_lists_the_trash_o
     assert (await phases(world), listings.call_count) == ([], 1)
     await finish(world, package_claims.restore_claims(world.client, revision, manifests, ignore_missing=True))
     assert [each["spec"]["volumeName"] for each in await world.client.list(CLAIMS, "shop")] == [original]
+
+
+async def test_a_rollback_without_a_release_record_does_not_guess_between_deleted_claims(world: Any) -> None:
+    first = await bound_volume(world)
+    await delete(world)
+    second = await provision(world)
+    await delete(world)
+    revision = {"name": "db", "namespace": "shop", "revision": 1}
+    with pytest.raises(VolumeError, match=f"any of {first}, {second} in the trash"):
+        await package_claims.restore_claims(world.client, revision, [claim()], ignore_missing=False)
 
 
 async def test_the_trash_is_in_the_order_of_deletion_whatever_the_clock_says(world: Any) -> None:

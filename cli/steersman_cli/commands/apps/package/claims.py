@@ -1,17 +1,22 @@
-"""Gives a rollback its data. Helm alone would create a revision's deleted claims again empty."""
+"""Gives a rollback its data. Helm alone would create a revision's deleted claims again empty.
+
+A revision's claim is the first one of its name that was deleted after Helm recorded the revision. Later ones replaced
+it. The store's revisions give that order, because no clock can be trusted to.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from operator import itemgetter
 from typing import Final
 
 from steersman import quantity
 from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
-from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.errors import ApiError
+from steersman.v1.objects_pb2 import WatchEvent
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER
 from steersman_cli.packages.helm import Release
@@ -21,7 +26,7 @@ from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.notfound import or_none
 from steersman_common.savedobjects import core_kind
-from steersman_common.trash import RESTORED_CLAIM
+from steersman_common.trash import RESTORED_CLAIM, TrashedVolume
 from steersman_common.volumedata import belongs_to, data_id
 from steersman_common.volumelisting import Volume
 
@@ -60,18 +65,49 @@ async def _whereabouts(client: AsyncClient, namespace: str, name: str) -> str:
     return "the trash does not have this revision's data. Look for it in `steer volume list`, or in a backup"
 
 
-async def _trashed_data(client: AsyncClient, revision: Release, namespace: str) -> dict[str, Volume]:
-    """By NAMESPACE/NAME, the last data of the first claim that was deleted after a revision. Later ones replaced it."""
+async def _created_at(client: AsyncClient, kind: str, name: str, namespace: str | None) -> int:
+    """Return the store's revision that created an object, or 0 if that is unknown."""
+    try:
+        entries = (await client.history(kind, name, namespace)).entries
+    except ApiError as error:
+        if error.reason not in ("NotFound", "Forbidden", "MethodNotAllowed"):
+            raise
+        return 0
+    # Members before 0.7.0 know it only until their history is compacted.
+    added = (entry.revision for entry in entries if entry.kind == WatchEvent.ADDED)
+    return (entries[0].create_revision if entries else 0) or next(added, 0)
+
+
+async def _deployed_at(client: AsyncClient, revision: Release) -> int:
+    """Return the store's revision at which Helm recorded a release's revision, or 0 if that is unknown."""
     record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
-    secret = await or_none(client.get("secrets", record, revision["namespace"]))  # has the cluster's time
-    deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
-    by_claim = {
-        (volume.claim, volume.trashed.spec.volume["spec"]["claimRef"].get("uid")): volume
-        for volume in await list_trash(client, namespace)  # oldest first
-        if volume.claim.startswith(f"{namespace}/")
-        if volume.trashed and parse_time(volume.trashed.metadata.creation_timestamp) >= deployed_at
-    }
-    return {volume.claim: volume for volume in reversed(by_claim.values())}
+    for kind in ("secrets", "configmaps"):  # Helm's storage drivers
+        if created := await _created_at(client, kind, record, revision["namespace"]):
+            return created
+    return 0
+
+
+async def _deleted_at(client: AsyncClient, trashed: TrashedVolume) -> int:
+    """Return the store's revision at which a volume was deleted. Earlier versions did not record it."""
+    recorded = trashed.deletion_order[0]
+    return recorded or await _created_at(client, trashed.PLURAL, trashed.name, None) or trashed.metadata.revision
+
+
+async def _trashed_data(client: AsyncClient, deployed_at: int, namespace: str) -> dict[str, list[Volume]]:
+    """By NAMESPACE/NAME, the last data of each claim that was deleted after `deployed_at`, in the order of deletion."""
+    deletions = []
+    for volume in await list_trash(client, namespace):
+        if volume.trashed and volume.claim.startswith(f"{namespace}/"):
+            claim_uid = volume.trashed.spec.volume["spec"]["claimRef"].get("uid")
+            deletions.append((await _deleted_at(client, volume.trashed), claim_uid, volume))
+    last_data = {}
+    for deleted_at, claim_uid, volume in sorted(deletions, key=itemgetter(0)):
+        if deleted_at >= deployed_at:
+            last_data[volume.claim, claim_uid] = volume
+    by_name: dict[str, list[Volume]] = {}
+    for volume in last_data.values():
+        by_name.setdefault(volume.claim, []).append(volume)
+    return by_name
 
 
 async def _problem(client: AsyncClient, claim: Document, earlier: Volume | None) -> str:
@@ -117,19 +153,28 @@ async def restore_claims(
         "annotations": {RELEASE_NAME: revision["name"], "meta.helm.sh/release-namespace": revision["namespace"]},
     }
     deleted, problems = [], []
-    trashed: dict[str, dict[str, Volume]] = {}  # by namespace
+    trashed: dict[str, dict[str, list[Volume]]] = {}  # by namespace
+    deployed_at = await _deployed_at(client, revision)
     for manifest in _claims_of(objects, ownership):
         name, namespace = manifest["metadata"]["name"], manifest["metadata"].get("namespace") or revision["namespace"]
         try:
             claim = await or_none(client.get(CLAIMS, name, namespace))
             if namespace not in trashed:
-                trashed[namespace] = await _trashed_data(client, revision, namespace)
+                trashed[namespace] = await _trashed_data(client, deployed_at, namespace)
         except ApiError as error:
             if error.reason != "Forbidden":  # deploying a StatefulSet needs no access to claims
                 raise
             print_warnings([f"cannot check whether the claim {name} still has its data: {error.message}"])
             continue
-        earlier = trashed[namespace].get(f"{namespace}/{name}")
+        candidates = trashed[namespace].get(f"{namespace}/{name}", [])
+        if claim is None and len(candidates) > 1 and not deployed_at:
+            problems.append(
+                f"claim {name}: the cluster does not know when the revision was deployed, so any of "
+                f"{', '.join(volume.name for volume in candidates)} in the trash may have its data. Choose one with "
+                "`steer volume restore`"
+            )
+            continue
+        earlier = candidates[0] if candidates else None
         _check_applicable(manifest, claim, earlier)
         if claim is not None:
             problem = await _problem(client, claim, earlier)
