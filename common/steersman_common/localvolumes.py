@@ -30,6 +30,7 @@ PROBLEM: Final = "steersman.io/problem"  # one of PROBLEMS, which are also condi
 PROBLEM_MESSAGE: Final = "steersman.io/problem-message"
 PROBLEM_REASON: Final = "steersman.io/problem-reason"  # also the reason of the claim's condition
 DISK_UNAVAILABLE: Final = "DiskUnavailable"  # a reason for DATA_MISSING: the data may be intact on its disk
+RESIZE_FAILED: Final = "ResizeFailed"  # a reason without a PROBLEM: the volume works, at its ACTUAL_CAPACITY
 DATA_MISSING: Final = "DataMissing"
 DISK_FULL: Final = "DiskFull"
 READ_ONLY: Final = "ReadOnly"
@@ -38,6 +39,15 @@ NO_DISK: Final = "The volume's data is missing on"  # starts the PROBLEM_MESSAGE
 DATA_UNCONFIRMED: Final = (
     "DataUnconfirmed"  # condition of a claim that came back from the trash, until its node reports
 )
+
+CLASS_MISMATCH: Final = "StorageClassMismatch"  # condition of a claim whose class is shared, unlike its volume
+RESIZE_ERROR: Final = "NodeResizeError"  # Kubernetes' condition of a claim, for RESIZE_FAILED
+CLONE_ADVICE: Final = (
+    "To repair it, stop its pods, clone the claim into a new claim of its class (dataSource), and use the new claim"
+)
+
+# Annotation of a migrated volume: the state of the source's files at the copy.
+FINGERPRINT: Final = "steersman.io/source-fingerprint"
 
 # Annotations that `steer volume` sets.
 LOSS_ACCEPTED: Final = "steersman.io/loss-accepted"  # the node may replace missing data with an empty volume, once
@@ -86,8 +96,22 @@ def name_on_node(volume: str) -> str:
 
 def missing_message(volume: KubeObject, path: PurePath) -> str:
     """Explain that a volume's data is missing, and how to recover."""
+    if "hostPath" in volume.to_dict()["spec"]:
+        return (
+            f"The volume's data at {path} is missing on at least one node: check that all nodes have the same file "
+            f"system mounted at {path.parent}. If they have, {_remedy(volume)}"
+        )
     return (
         f"The volume's data at {path} on {node_of(volume)} is missing: mount the disk that has it, or {_remedy(volume)}"
+    )
+
+
+def shared_image_message(volume: str, node: str) -> str:
+    """Explain a clone that an earlier version has stored as a disk image on shared storage."""
+    return (
+        f"The data of the shared volume {volume} is in a disk image, which only {node} can mount. {CLONE_ADVICE}. "
+        "Files that pods on other nodes have written are not in the image: copy them from the volume's directory on "
+        "such a node before you delete the claim"
     )
 
 

@@ -105,6 +105,7 @@ class ControllerManager:
         kinds_changed: Callable[[], asyncio.Event] | None = None,
         without: Collection[str] = (),
         extender: Extender | None = None,
+        is_simulation: bool = False,
     ) -> None:
         self._client = counted(client, "controllers", clock)
         self._scheduler_client = counted(client, "scheduler", clock)
@@ -113,6 +114,7 @@ class ControllerManager:
         self._kinds_changed = kinds_changed
         self._without = without
         self._extender = extender
+        self._is_simulation = is_simulation
         self.informers = Informers(self._client, entropy)
         self.recorders: list[EventRecorder] = []
         self.runtimes: list[ControllerRuntime[Any, Any]] = []
@@ -140,7 +142,7 @@ class ControllerManager:
     async def prepare(self, group: asyncio.TaskGroup) -> None:
         """Create the controllers and the scheduler, and sync the caches. The simulator calls this instead of `run`."""
         await self.informers.discover()
-        context = ControllerContext(self._client, self._clock, self.informers)
+        context = ControllerContext(self._client, self._clock, self.informers, self._is_simulation)
         controllers = list(self._controllers(context))
         self.scheduler = Scheduler(
             self._scheduler_client,

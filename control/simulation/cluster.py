@@ -107,6 +107,7 @@ class SimulatedCluster:
             kinds_changed=lambda: self.context.registry.changed,
             without=without,
             extender=PolicyExtender(self.context, self.policies),
+            is_simulation=True,
         )
         self._tasks: list[asyncio.Task[Any]] = []
         self._changes = self.store.watch("", 0)

@@ -3,23 +3,30 @@
 A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
 writes. Plain directories and block volumes cannot be frozen, so stop their writers before cloning them.
 
+A clone has the layout of its own class. If the source's layout differs, its files are copied one by one.
+
 A clone gets only free space (`room`), and appears when it is complete and synced. If the agent is killed meanwhile,
 `freezing` thaws the original, and `staging` deletes the partial copy.
 """
 
 from __future__ import annotations
 
+import errno
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from node.host import mounts as kernel
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, disks, freezing, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
-from node.volumes.room import Allowance, Room
+from node.volumes.room import Allowance, NoRoomError, Room
 from steersman._files import sync_directory
-from steersman_common.localvolumes import COPY_OF, RESERVED, SIZE, is_local
+from steersman_common.localvolumes import COPY_OF, RESERVED, SIZE, WATCHED, is_local
 
 
 def is_clone(volume: PersistentVolume) -> bool:
@@ -42,10 +49,14 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
                 room.writing([path.parent], expects_trash=shared.is_shared(volume), namespace=namespace) as allowance,
                 staging.staged(path, "clone", notes) as temporary,
             ):
-                if staging.image_at(original).exists():
-                    _clone_image(volume, original, staging.image_at(temporary), notes, allowance)
-                else:
-                    _clone_directory(volume, original, temporary, allowance)
+                _copy(
+                    volume,
+                    original,
+                    temporary,
+                    notes,
+                    allowance,
+                    is_unlimited=_is_unlimited_like(volume, original, volumes),
+                )
         sync_directory(path.parent)
         provisioned.record_layout(volume, notes)
 
@@ -56,11 +67,45 @@ def _check_source(original: Path, notes: Path, volumes: Iterable[PersistentVolum
     exists = staging.image_at(original).exists() or original.is_dir()
     if not exists or any(provisioned.is_missing(source, notes) for source in sources):
         disks.check(original.parent, notes)
+        for source in sources:
+            provisioned.check_disk(source, notes)
         raise ConfigError(f'the clone source "{original}" no longer exists')
+
+
+def _is_unlimited_like(volume: PersistentVolume, original: Path, volumes: Iterable[PersistentVolume]) -> bool:
+    """Whether a clone stays in the class of a directory that predates size limits, and may exceed its capacity."""
+    if staging.image_at(original).exists() or quota.project_of(original) or SIZE in volume.metadata.annotations:
+        return False
+    sources = (source for source in volumes if is_local(source) and provisioned.path_of(source) == original)
+    own_class = volume.spec.get("storageClassName")
+    is_beside = original.parent == provisioned.path_of(volume).parent
+    return is_beside and all(source.spec.get("storageClassName") == own_class for source in sources)
+
+
+def _copy(
+    volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance, *, is_unlimited: bool
+) -> None:
+    """Fill the temporary volume in the layout of the clone's class, and rename it into place."""
+    is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
+    if provisioned.is_block(volume) or (staging.image_at(original).exists() and not is_plain):
+        _clone_image(volume, original, staging.image_at(temporary), notes, allowance)
+        return
+    with allowance.enforced():
+        if is_plain:
+            temporary.mkdir()
+        else:
+            provisioned.prepare(_empty_volume_at(volume, temporary), notes)
+    _clone_files(volume, original, temporary, notes, allowance)
+
+
+def _empty_volume_at(volume: PersistentVolume, path: Path) -> PersistentVolume:
+    metadata = replace(volume.metadata, name=path.name, annotations={})
+    return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
 
 
 def _clone_image(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:
     image, formatted = staging.image_at(original), not provisioned.is_block(volume)
+    size = provisioned.size_of(volume)
     is_reserved = volume.metadata.annotations.get(SIZE) == RESERVED
     if is_reserved:
         allowance.check(image.stat().st_size)
@@ -70,17 +115,43 @@ def _clone_image(volume: PersistentVolume, original: Path, temporary: Path, note
         with freezing.frozen([original], notes) if formatted else copies.flushed(diskimage.attach(image)):
             copies.copy_image(image, temporary, allowance.check)
         if is_reserved:
-            diskimage.extend(temporary, provisioned.size_of(volume), formatted=formatted)
+            allowance.check(diskimage.file_size(size, formatted=formatted) - temporary.stat().st_blocks * 512)
+        if formatted:
+            diskimage.check_and_grow(temporary, size)
+        else:
+            diskimage.extend(temporary, size, formatted=False)
+        if is_reserved:
             allowance.reserve(temporary)
         run("sync", str(temporary))
     temporary.rename(provisioned.image_of(volume))
 
 
-def _clone_directory(volume: PersistentVolume, original: Path, temporary: Path, allowance: Allowance) -> None:
-    with allowance.enforced():
-        temporary.mkdir()
-        if quota.project_of(original):
-            quota.limit(temporary, provisioned.size_of(volume))
-        copies.copy_directory(original, temporary, allowance.check)
-        run("sync", "--file-system", str(temporary))
-    temporary.rename(provisioned.path_of(volume))
+def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:
+    image, source_image = staging.image_at(temporary), staging.image_at(original)
+    if source_image.exists():
+        diskimage.mount(source_image, original, 0)
+
+    def check_room() -> None:
+        allowance.check(diskimage.unwritten(image, temporary) if image.exists() else 0)
+
+    try:
+        with allowance.enforced():
+            with freezing.frozen([original] if source_image.exists() else [], notes):
+                copies.copy_directory(original, temporary, check_room)
+            run("sync", "--file-system", str(temporary))
+    except OSError as error:
+        if not any(os.strerror(code) in str(error) for code in (errno.ENOSPC, errno.EDQUOT)):
+            raise
+        capacity = volume.spec["capacity"]["storage"]
+        raise NoRoomError(
+            f"the source's files do not fit into {capacity}: create the claim with a larger size"
+        ) from None
+    if not image.exists():
+        temporary.rename(provisioned.path_of(volume))
+        return
+    kernel.unmount(temporary)
+    temporary.rmdir()
+    if volume.metadata.annotations.get(SIZE) == RESERVED:
+        allowance.reserve(image)
+    run("sync", str(image))
+    image.rename(provisioned.image_of(volume))

@@ -57,6 +57,10 @@ class InUseError(OSError):
     """A file system needs a check, and a container still has it mounted."""
 
 
+class GrowthError(OSError):
+    """An image could not be expanded. It can still be mounted at its present size."""
+
+
 class _Superblock(NamedTuple):
     size: int  # in bytes
     clean: bool
@@ -199,7 +203,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
 
     A new file system is made world-writable.
 
-    `discard`: give the space of deleted files back to the disk. Raises InUseError, OSError.
+    `discard`: give the space of deleted files back to the disk. Raises GrowthError, InUseError, OSError.
     """
     if has_failed(image):
         _release_failed(image, mount_point)
@@ -213,7 +217,7 @@ def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) ->
     if _device(image):  # the device may be freed and reused at any moment; mount(8) handles that race
         run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(mount_point))
     else:
-        _check_and_grow(image, size)
+        check_and_grow(image, size)
         with _new_device(image) as device:
             kernel.mount(device, mount_point, "ext4", data=options)
     # e2fsck recreates lost+found with one block, so a larger one comes from mkfs and marks a new file system.
@@ -264,17 +268,21 @@ def _finish(mount_point: Path, *, new: bool) -> None:
         (mount_point / LOST_AND_FOUND).rmdir()
 
 
-def _check_and_grow(image: Path, size: int) -> None:
-    """Check and grow an image that is not in use."""
+def check_and_grow(image: Path, size: int) -> None:
+    """Check and grow an image that is not in use. Raises GrowthError, OSError."""
     superblock = _superblock(image)
     required_bytes = _with_overhead(size, dense=superblock.dense)
     grows = superblock.size < required_bytes
     full_check = grows or superblock.errors > 0
     if full_check or not superblock.clean:
         run("e2fsck", "-p", *(["-f"] if full_check else []), str(image), success_codes=(0, 1))
-    if grows:
+    if not grows:
+        return
+    try:
         os.truncate(image, max(required_bytes, image.stat().st_size))
         run("resize2fs", str(image))
+    except OSError as error:
+        raise GrowthError(str(error)) from None
 
 
 def _free_device() -> Path:
@@ -386,15 +394,18 @@ def _enable_direct_io(device: str) -> None:
 def grow(image: Path, size: int, mount_point: Path | None) -> None:
     """Expand an image that is in use to hold `size` bytes. `mount_point` is None for a block volume.
 
-    If online resizing is not allowed, the image is expanded at its next mount. Raises OSError.
+    If online resizing is not allowed, the image is expanded at its next mount. Raises GrowthError, OSError.
     """
     if mount_point is not None and (_holds(os.statvfs(mount_point), size) or not _may_grow_mounted()):
         return
-    extend(image, size, formatted=mount_point is not None)
-    device = _device(image)
-    run("losetup", "--set-capacity", device)
-    if mount_point is not None:
-        run("resize2fs", device)
+    try:
+        extend(image, size, formatted=mount_point is not None)
+        device = _device(image)
+        run("losetup", "--set-capacity", device)
+        if mount_point is not None:
+            run("resize2fs", device)
+    except OSError as error:
+        raise GrowthError(str(error)) from None
 
 
 def remove(image: Path, mount_point: Path) -> None:

@@ -68,10 +68,15 @@ def observe(
         if not shared.is_shared(volume) or RESTORED_FROM in volume.metadata.annotations:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
+        message = provisioned.resize_problem(volume, keep_free)
+        reason = local.RESIZE_FAILED if message else ""
         if not image.exists():
-            return VolumeState(local.DIRECTORY, requested)
+            return VolumeState(
+                local.DIRECTORY, recorded(volume).capacity if message else requested, "", message, reason
+            )
         provisioned.reserve(volume, keep_free)
-        state = VolumeState(local.IMAGE, requested if provisioned.has_grown(volume) else _smaller_capacity(volume))
+        capacity = requested if provisioned.has_grown(volume) else _smaller_capacity(volume)
+        state = VolumeState(local.IMAGE, capacity, "", message, reason)
         if diskimage.lacks_room(image):
             message = (
                 f"The disk that holds {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free "
@@ -168,6 +173,8 @@ class VolumeMonitor:
             return  # the volume has moved, so this node's old copy does not show its state
         self._settled.pop(volume.uid, None)
         try:
+            if local.node_of(volume) == self._node and shared.is_new(volume):
+                await self._in_thread(shared.create_if_mounted, volume, provisioned.path_of(volume))
             state: VolumeState | None = await self._in_thread(observe, volume, self._notes, self._keep_free)
         except OSError as error:
             log.warning("volume %s cannot be checked: %s", volume.name, error)
@@ -189,7 +196,7 @@ class VolumeMonitor:
                 reason=state.reason,
             )
             self._send(node_pb2.AgentMessage(local_volume=report))
-        elif state.capacity == str(volume.spec["capacity"]["storage"]) and not state.problem:
+        elif (state.capacity == str(volume.spec["capacity"]["storage"]) or state.reason) and not state.problem:
             self._settled[volume.uid] = volume.metadata.resource_version
         if state.problem == local.READ_ONLY:
             await self._repair(volume)

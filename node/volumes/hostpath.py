@@ -45,6 +45,8 @@ class HostPathPlugin(VolumePlugin):
 
     def set_up(self, use: VolumeUse) -> Path:
         if use.volume is not None and is_local(use.volume):
+            if not use.surroundings.resumed:
+                shared.check_no_image(use.volume, Path(use.source["path"]))
             return shared.prepare(use.volume, Path(use.source["path"]))
         source = HostPathVolumeSource.from_dict(dict(use.source))
         check(source)

@@ -91,7 +91,7 @@ class LocalPlugin(VolumePlugin):
 
     def refresh(self, use: VolumeUse) -> None:
         if use.volume is not None and is_local(use.volume):
-            provisioned.grow(use.volume)
+            provisioned.grow(use.volume, self._keep_free)
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:

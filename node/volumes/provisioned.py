@@ -34,7 +34,7 @@ import msgspec
 from node.host import mounts as kernel
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, quota, shared, staging
+from node.volumes import diskimage, disks, growth, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
@@ -42,6 +42,7 @@ from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman._files import sync_directory, write_atomically
 from steersman_common.localvolumes import (
+    ACTUAL_CAPACITY,
     ADOPTED,
     DIRECTORY,
     IMAGE,
@@ -186,13 +187,31 @@ def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_al
         if is_block(volume):
             path = diskimage.attach(image, cancel_detach=True)
         elif image.exists():
-            diskimage.mount(image, path, size_of(volume), discard=not _is_reserved(volume))
-        _grow(volume)
-        if image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED:
+            _mount(volume, keep_free)
+        _grow(volume, keep_free)
+        if image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED and not _has_outgrown_disk(volume):
             diskimage.reserve(image)
         elif image.exists():
             reserve(volume, keep_free)
         return path
+
+
+def _mount(volume: PersistentVolume, keep_free: KeepFree) -> None:
+    """Mount a volume's image, expanded if that is possible."""
+    path, image, discard = path_of(volume), image_of(volume), not _is_reserved(volume)
+    if not _growth_obstacle(volume, keep_free):
+        with growth.attempt(image, size_of(volume)):
+            diskimage.mount(image, path, size_of(volume), discard=discard)
+            return
+    diskimage.mount(image, path, 0, discard=discard)
+
+
+def _has_outgrown_disk(volume: PersistentVolume) -> bool:
+    """Whether an image with data can never be reserved. Versions up to 0.6.0 expanded an image to any size."""
+    path, status = path_of(volume), image_of(volume).stat()
+    if not growth.disk_obstacle(path.parent, status.st_size):
+        return False
+    return bool(status.st_blocks) if is_block(volume) else path.is_dir() and any(path.iterdir())
 
 
 def _drop_old_description(volume: PersistentVolume) -> None:
@@ -282,20 +301,53 @@ def _make_directory(volume: PersistentVolume) -> None:
     temporary.rename(path)
 
 
-def grow(volume: PersistentVolume) -> None:
-    """Expand a volume that is in use to its current capacity. Raises OSError."""
+def grow(volume: PersistentVolume, keep_free: KeepFree) -> None:
+    """Expand a volume that is in use to its current capacity, if that is possible. Raises OSError."""
     with volume_lock(volume):
-        _grow(volume)
+        _grow(volume, keep_free)
 
 
-def _grow(volume: PersistentVolume) -> None:
+def _grow(volume: PersistentVolume, keep_free: KeepFree) -> None:
     path, image = path_of(volume), image_of(volume)
     if image.exists():
         if not is_block(volume) and not path.is_mount():
             return  # it is being repaired, and grows when it is mounted
-        diskimage.grow(image, size_of(volume), None if is_block(volume) else path)
-    elif path.exists() and quota.project_of(path):
+        if not _growth_obstacle(volume, keep_free):
+            with growth.attempt(image, size_of(volume)):
+                diskimage.grow(image, size_of(volume), None if is_block(volume) else path)
+    elif path.exists() and quota.project_of(path) and not _growth_obstacle(volume, keep_free):
         quota.limit(path, size_of(volume))
+
+
+def _growth_obstacle(volume: PersistentVolume, keep_free: KeepFree) -> str:
+    """Return why a volume that is smaller than its capacity must not be expanded now, or ""."""
+    image, size, annotations = image_of(volume), size_of(volume), volume.metadata.annotations
+    if not image.exists():
+        has_to_grow = ACTUAL_CAPACITY in annotations and quantity.units(annotations[ACTUAL_CAPACITY]) < size
+        return growth.disk_obstacle(image.parent, size) if has_to_grow else ""
+    if has_grown(volume):
+        return ""
+    floor = keep_free(image.parent) if annotations.get(SIZE) == RESERVED else None
+    return growth.image_obstacle(image, size, formatted=not is_block(volume), keep_free=floor)
+
+
+def resize_problem(volume: PersistentVolume, keep_free: KeepFree) -> str:
+    """Explain why a volume with data did not get the capacity that it asks for, or return "". Raises OSError."""
+    image, capacity = image_of(volume), volume.spec["capacity"]["storage"]
+    reason = _growth_obstacle(volume, keep_free)
+    if image.exists() and not has_grown(volume):
+        reason = reason or growth.last_error(image, size_of(volume))
+    elif image.exists() and volume.metadata.annotations.get(SIZE) == RESERVED and _has_outgrown_disk(volume):
+        return (
+            f"The volume was expanded to {capacity}, which is more than its disk has, so its space is not reserved. "
+            "Move it to a larger disk, or copy its data to a smaller claim"
+        )
+    if not reason:
+        return ""
+    return (
+        f"The volume cannot be expanded to {capacity}: {reason}. It keeps working at its present size. Provide more "
+        "disk space, or lower the claim's request to any size above the present one"
+    )
 
 
 def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:

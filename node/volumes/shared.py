@@ -2,6 +2,9 @@
 
 The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Size limits are not
 enforced.
+
+A new volume's own node creates the directory, and its claim is bound only after that node has reported it. So a node
+that has another file system at that path finds the data missing, and does not create a second directory.
 """
 
 from __future__ import annotations
@@ -10,7 +13,8 @@ from pathlib import Path
 
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from steersman_common.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
+from node.volumes.staging import image_at
+from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, missing_message, node_of, shared_image_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:
@@ -27,6 +31,23 @@ def check(path: Path) -> None:
 def exists(path: Path) -> bool:
     """Whether a volume's directory exists. NFS caches failed lookups, so a miss is confirmed by listing the parent."""
     return path.exists() or path in path.parent.iterdir()
+
+
+def is_new(volume: PersistentVolume) -> bool:
+    """Whether a shared volume starts empty, and no node has reported its directory."""
+    return is_shared(volume) and not volume.deleting and not volume.metadata.annotations.keys() & {LAYOUT, COPY_OF}
+
+
+def create_if_mounted(volume: PersistentVolume, path: Path) -> None:
+    """Create a new volume's directory, unless the shared storage is not mounted. Raises OSError."""
+    if path.parent.is_mount():
+        prepare(volume, path)
+
+
+def check_no_image(volume: PersistentVolume, path: Path) -> None:
+    """Raise ConfigError if the data is in a disk image that is not mounted here, as after a clone by version 0.6.0."""
+    if image_at(path).exists() and not path.is_mount():
+        raise ConfigError(shared_image_message(volume.name, node_of(volume)))
 
 
 def prepare(volume: PersistentVolume, path: Path) -> Path:

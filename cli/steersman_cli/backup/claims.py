@@ -17,7 +17,6 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
-from pathlib import PurePosixPath
 from typing import Final
 
 from steersman import quantity
@@ -32,13 +31,13 @@ from steersman.v1.streams_pb2 import VolumeEnd
 from steersman_cli.backup import comparison
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
-from steersman_cli.backup.selection import label, of_kind
+from steersman_cli.backup.selection import claim_key, label, of_kind
 from steersman_cli.volumes import moving, placement, recovery, transfer, verification
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common import localvolumes as local
-from steersman_common import trash
+from steersman_common import trash, volumebuilder
 from steersman_common.notfound import or_none
 from steersman_common.volumedata import (
     DATA_ID,
@@ -333,12 +332,58 @@ class VolumeRestorer:
         advice = await moving.advice_for_place(self.client, node, path)
         return BackupError(f"{error}, which is an orphaned copy. {advice}. To move it to the trash, add --overwrite")
 
-    async def reservation(self, saved: SavedVolume) -> Document:
-        """The merge patch that makes an unbound claim wait for a saved volume's data."""
+    async def _settings(self, saved: SavedVolume, claim: Document) -> tuple[volumebuilder.Settings, str]:
+        """Return the settings of a claim's new volume, and why they are not those of its class, or ""."""
+        name, storage_class, problem = volumebuilder.class_name(claim), None, ""
+        try:
+            storage_class = await or_none(self.client.get("storageclasses", name)) if name else None
+        except ApiError as error:
+            if error.reason != "Forbidden":
+                raise
+            problem = f"the class cannot be read ({error.message})"
+        if name:
+            problem = problem or volumebuilder.class_problem(claim, storage_class)
+        try:
+            return volumebuilder.settings_for(claim, storage_class, self.backup.document_of(saved)), problem
+        except volumebuilder.UnsuitableClassError:
+            raise BackupError(
+                f"the claim {claim_key(claim)} cannot get a volume of its class {name}: {problem}. Restore into a claim "
+                "of another class with --into"
+            ) from None
+
+    async def _new_volume(
+        self, saved: SavedVolume, claim: Document, name: str, node: Node
+    ) -> tuple[Document, list[str]]:
+        """Build the PersistentVolume for a claim that gets a saved volume's data. Returns it with warnings."""
+        original = self.backup.document_of(saved)
+        settings, problem = await self._settings(saved, claim)
+        warnings = []
+        if problem:
+            warnings.append(
+                f"the claim {claim_key(claim)} gets a volume like the saved one, and not one of its class "
+                f"{volumebuilder.class_name(claim)}: {problem}"
+            )
+        capacity = volumebuilder.restored_capacity(claim, original)
+        gains_limit = settings.has_size_limit and not volumebuilder.settings_of_volume(original).has_size_limit
+        if gains_limit and (enlarged := volumebuilder.enlarged_capacity(capacity, saved.part.size)):
+            warnings.append(
+                f"the claim {claim_key(claim)} gets {enlarged} instead of {capacity}, so that its data fits"
+            )
+            capacity = enlarged
+        volume = volumebuilder.build_volume(name, volumebuilder.request_of(claim, capacity), settings, node)
+        volume["metadata"]["labels"] = original["metadata"].get("labels", {})
+        volume["metadata"]["annotations"][DATA_ID] = self.data_id(saved)
+        if fingerprint := annotations_of(original).get(local.FINGERPRINT):
+            volume["metadata"]["annotations"][local.FINGERPRINT] = fingerprint
+        return volume, warnings
+
+    async def reservation(self, saved: SavedVolume, claim: Document) -> Document:
+        """The merge patch that makes an unbound claim wait for a saved volume's data. It cannot be taken back."""
         await self._node_for(saved)  # fail before a claim is created or changed
+        await self._settings(saved, claim)
         return {
             "metadata": {"annotations": {RESTORING: self.backup.manifest.id, SWAPPING: None}},
-            "spec": {"volumeName": f"pvc-{SystemEntropy().uid()}"},
+            "spec": {"volumeName": _new_name()},
         }
 
     async def into_claim(self, saved: SavedVolume, namespace: str, name: str) -> str:
@@ -346,7 +391,10 @@ class VolumeRestorer:
         claim = await self.client.get(CLAIMS, name, namespace)
         self._check_mode(saved, claim)
         if not claim["spec"].get("volumeName"):
-            claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
+            node_to_try = await self._node_for(saved)
+            trial, _ = await self._new_volume(saved, claim, _new_name(), node_to_try)
+            await transfer.check_destination(self.client, node_to_try.name, trial)
+            claim = await self.client.patch(CLAIMS, name, await self.reservation(saved, claim), namespace)
         volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
         volume = await or_none(self.client.get(VOLUMES, volume_name))
         if volume is None:
@@ -386,8 +434,9 @@ class VolumeRestorer:
                 "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
             )
         node = await self._node_for(saved)
-        volume = new_volume(self.backup.document_of(saved), name, claim, node)
-        volume["metadata"]["annotations"][DATA_ID] = self.data_id(saved)
+        volume, warnings = await self._new_volume(saved, claim, name, node)
+        for warning in warnings:
+            self.progress.warn(warning)
         await self.client.create(volume, dry_run=True)
         try:
             volume["metadata"]["annotations"][local.LAYOUT] = await self._send(
@@ -397,6 +446,10 @@ class VolumeRestorer:
             raise await self._orphan_error(error, node.name, compare([volume], [], {})[0].path) from None
         await self.client.create(volume)
         return node.name
+
+
+def _new_name() -> str:
+    return f"pvc-{SystemEntropy().uid()}"
 
 
 def _has_data(volume: Volume) -> bool:
@@ -411,35 +464,8 @@ def had_no_limit(saved: Document, archive_bytes: int, target: Document) -> bool:
     annotations = annotations_of(saved)
     if annotations.get(local.LAYOUT) == local.IMAGE or annotations_of(target).get(local.LAYOUT) == local.IMAGE:
         return False
+    if annotations_of(target).get(local.SIZE) == local.RESERVED:
+        return False
     capacity = quantity.units(str(target["spec"]["capacity"]["storage"]))
     is_directory = saved["spec"]["volumeMode"] == "Filesystem" and local.SIZE not in annotations
     return is_directory and (local.ADOPTED in annotations or archive_bytes > capacity)
-
-
-def new_volume(saved: Document, name: str, claim: Document, node: Node) -> Document:
-    """A PersistentVolume like a saved one, reserved for a claim."""
-    source = "local" if "local" in saved["spec"] else "hostPath"
-    sizes = (saved["spec"]["capacity"]["storage"], claim["spec"]["resources"]["requests"]["storage"])
-    spec = {
-        **saved["spec"],
-        **{
-            key: claim["spec"][key] for key in ("accessModes", "storageClassName", "volumeMode") if key in claim["spec"]
-        },
-        source: {"path": str(PurePosixPath(saved["spec"][source]["path"]).with_name(name))},
-        "capacity": {"storage": max(map(str, sizes), key=quantity.units)},
-        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
-        | {key: value for key, value in claim["metadata"].items() if key in ("namespace", "name", "uid")},
-    }
-    if source == "local":
-        spec["nodeAffinity"] = recovery.affinity(node)
-    annotations = {
-        key: value for key, value in saved["metadata"]["annotations"].items() if key in (local.SIZE, trash.PERIOD)
-    }
-    annotations |= {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node.name}
-    metadata = {
-        "name": name,
-        "labels": saved["metadata"].get("labels", {}),
-        "annotations": annotations,
-        "finalizers": [local.FINALIZER],
-    }
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}

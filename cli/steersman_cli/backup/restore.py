@@ -270,7 +270,7 @@ class Restorer:
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
         if await self._writer.current(claim) is None:
-            await self._writer.create(merge_patch(claim, await volumes.reservation(saved)))
+            await self._writer.create(merge_patch(claim, await volumes.reservation(saved, claim)))
 
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""

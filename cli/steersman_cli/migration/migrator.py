@@ -21,12 +21,11 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman_cli.backup.claims import new_volume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.writer import ObjectWriter
 from steersman_cli.migration import planner, reader, selection, stopping
-from steersman_cli.migration.inventory import CLAIM, Inventory, name, namespace, title, uid
-from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, FINGERPRINT, MIGRATED_FROM, Copy, Level, Plan
+from steersman_cli.migration.inventory import CLAIM, Inventory, labels_of, name, namespace, title, uid
+from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Copy, Level, Plan
 from steersman_cli.migration.reader import Contents, Reader
 from steersman_cli.migration.source import MigrationError, Source
 from steersman_cli.volumes import transfer, verification
@@ -34,8 +33,10 @@ from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common import localvolumes as local
 from steersman_common import volumedata
+from steersman_common.localvolumes import FINGERPRINT
 from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
+from steersman_common.volumebuilder import build_volume, request_of
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
 POLL_S: Final = 1.0
@@ -58,7 +59,7 @@ class Migrator:
         self._writer = ObjectWriter(client, progress.warn)
 
     async def preflight(self) -> None:
-        """Check that the reader pods work, while the applications still run."""
+        """Check that the reader pods work and that the nodes here have the storage, while the applications still run."""
         plan = self._plan
         await reader.delete_readers(self._source, plan.namespaces)
         for entry in plan.copies:
@@ -68,6 +69,10 @@ class Migrator:
             mounts = not users or (entry.is_done and "ReadWriteOncePod" not in claim["spec"]["accessModes"])
             node = _reader_node(entry, plan.source)
             with _about(claim):
+                if not entry.is_done:
+                    target = await self._client.get(Node, entry.node)
+                    trial = _volume_for(entry, claim, f"pvc-{SystemEntropy().uid()}", target)
+                    await transfer.check_destination(self._client, target.name, trial)
                 async with reader.running(
                     self._source, reader.reader_pod(plan.source, claim, self._image, node, mounts=mounts)
                 ) as pod:
@@ -183,21 +188,31 @@ class Migrator:
         """Check that the namespaces of earlier runs have their data, and that the source has no newer data."""
         plan = self._plan
         for original in (claim for chosen in plan.completed for claim in selection.claims_with_data(plan, chosen)):
-            self._progress.begin(f"comparing {title(original)} with the source")
             with _about(original):
                 volume = await self._verify(original)
-                if FINGERPRINT not in annotations_of(volume):
-                    continue
-                await self._check_no_writer(original)
-                if plan.source.users_of(original):  # with SELinux, a second mount would lock out these readers
-                    continue
-                node = annotations_of(original).get(DATA_NODE, "")
-                async with reader.running(
-                    self._source, reader.reader_pod(plan.source, original, self._image, node)
-                ) as pod:
-                    await self._is_copied(
-                        plan.target.find(CLAIM, name(original), namespace(original)), await pod.measure()
+                if FINGERPRINT in annotations_of(volume):
+                    await self._compare(original)
+                elif volumedata.is_provisioned(volume):  # both clusters use the same files of a file server
+                    self._progress.warn(
+                        f"{title(original)} cannot be compared with the source, which may have newer data: its volume "
+                        "here does not record what was copied"
                     )
+
+    async def _compare(self, original: Document) -> None:
+        """Raise MigrationError unless a claim's files in the source are still those that were copied."""
+        plan = self._plan
+        self._progress.begin(f"comparing {title(original)} with the source")
+        await self._check_no_writer(original)
+        users = plan.source.users_of(original)
+        if users and "ReadWriteOncePod" in original["spec"]["accessModes"]:
+            raise MigrationError(
+                f"the source may have newer data, and cannot be read while {title(users[0])} mounts it "
+                f"(ReadWriteOncePod). Stop that pod, or add --exclude {title(original)}"
+            )
+        # A volume that is in use may not attach to a second node.
+        node = annotations_of(original).get(DATA_NODE) or next((pod["spec"]["nodeName"] for pod in users), "")
+        async with reader.running(self._source, reader.reader_pod(plan.source, original, self._image, node)) as pod:
+            await self._is_copied(plan.target.find(CLAIM, name(original), namespace(original)), await pod.measure())
 
     async def _check_no_writer(self, claim: Document) -> None:
         if writers := Inventory(await self._source.get("pods")).writers_of(claim):
@@ -205,7 +220,7 @@ class Migrator:
 
     async def _transfer(self, entry: Copy, claim: Document, pod: Reader, contents: Contents) -> None:
         progress, node = self._progress, await self._client.get(Node, annotations_of(claim)[DATA_NODE])
-        volume = new_volume(entry.template, claim["spec"]["volumeName"], claim, node)
+        volume = _volume_for(entry, claim, claim["spec"]["volumeName"], node)
         if enlarged := entry.enlarged_for(max(contents.size, contents.files * BYTES_PER_INODE)):
             volume["spec"]["capacity"] = {"storage": enlarged}
             progress.warn(f"{title(claim)} gets {enlarged} instead of {entry.capacity}, so that its data fits")
@@ -250,6 +265,12 @@ class Migrator:
                 reported = len(unready)
                 self._progress.begin(f"waiting for {title(unready[0])} to be ready ({reported} left)")
             await asyncio.sleep(POLL_S)
+
+
+def _volume_for(entry: Copy, claim: Document, volume_name: str, node: Node) -> Document:
+    volume = build_volume(volume_name, request_of(claim, entry.capacity), entry.settings, node)
+    volume["metadata"]["labels"] = labels_of(entry.volume)
+    return volume
 
 
 def _reader_node(entry: Copy, source: Inventory) -> str:

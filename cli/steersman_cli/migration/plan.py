@@ -7,21 +7,18 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
-from steersman import quantity
 from steersman.document import Document
 from steersman_cli.migration.inventory import CLAIM, Inventory, title, uid
 from steersman_common.savedobjects import ORDER, controller_of, core_kind, is_history
+from steersman_common.volumebuilder import Settings, enlarged_capacity, restored_capacity
 
 # Annotations in the target cluster. The first two hold the UID of the source cluster's namespace kube-system.
 MIGRATED_FROM: Final = "steersman.io/migrated-from"  # on every object that a migration created
 COMPLETED: Final = "steersman.io/migration-completed"  # on a namespace, which a repeated migration then leaves alone
 EXCLUDED: Final = "steersman.io/migration-excluded"  # beside COMPLETED: that run's --exclude patterns, one per line
-FINGERPRINT: Final = "steersman.io/source-fingerprint"  # on a volume: the state of the source's files at the copy
 # On a claim. In the source, it names the node that has a hostPath volume's data. In the target, it names the node that
 # receives the copy.
 DATA_NODE: Final = "steersman.io/data-node"
-
-HEADROOM: Final = 1.25  # a volume is at least this much larger than its data
 
 FOUNDATIONS: Final = ("Namespace", "CustomResourceDefinition", "StorageClass", "PriorityClass", "RuntimeClass")
 API_EXTENSIONS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService")
@@ -71,7 +68,8 @@ class Copy:
     """A claim whose data is copied.
 
     Attributes:
-        template: the model for its PersistentVolume in this cluster.
+        volume: its PersistentVolume in the source.
+        settings: the settings of its PersistentVolume in this cluster.
         pinned_to: the source node that has the data, if the source's volume does not record that.
         node: the node that receives the data.
         size: the bytes in use, if they could be measured.
@@ -79,7 +77,8 @@ class Copy:
     """
 
     claim: Document
-    template: Document
+    volume: Document
+    settings: Settings
     pinned_to: str = ""
     node: str = ""
     size: int | None = None
@@ -88,13 +87,11 @@ class Copy:
     @property
     def capacity(self) -> str:
         """The capacity of the source's volume, or the claim's request if that is larger."""
-        sizes = (self.template["spec"]["capacity"], self.claim["spec"]["resources"]["requests"])
-        return max((str(size["storage"]) for size in sizes), key=quantity.units)
+        return restored_capacity(self.claim, self.volume)
 
     def enlarged_for(self, size: int) -> str:
         """Return the capacity that `size` bytes of data need, or "" if the source's capacity is enough."""
-        needed = int(size * HEADROOM)
-        return f"{(needed >> 20) + 1}Mi" if needed > quantity.units(self.capacity) else ""
+        return enlarged_capacity(self.capacity, size)
 
 
 @dataclass(slots=True)

@@ -20,7 +20,10 @@ from steersman_cli.migration.inventory import CLAIM, claims_of, key, name, names
 from steersman_cli.migration.plan import Level, Plan
 from steersman_cli.volumes import placement
 from steersman_common.savedobjects import core_kind, is_history
+from steersman_common.volumebuilder import Settings, build_volume, request_of
 
+ON_ANY_NODE = Settings(parent="/simulated", is_shared=True)
+NO_NODE = Node.from_dict({"metadata": {"name": ""}})
 REFUSALS = ("Invalid", "BadRequest", "Forbidden", "NotFound", "MethodNotAllowed", "RequestEntityTooLarge")
 
 
@@ -63,7 +66,8 @@ async def rehearse(client: AsyncClient, plan: Plan) -> None:
                         merge_patch(entry.claim, {"spec": {"volumeName": f"migrated-{uid(entry.claim)}"}})
                     )
                     claim = await simulation.client.get(CLAIM, name(entry.claim), namespace(entry.claim))
-                    await simulation.client.create(_volume_on_any_node(claim))
+                    volume_name = claim["spec"].get("volumeName") or f"migrated-{uid(claim)}"
+                    await simulation.client.create(build_volume(volume_name, request_of(claim), ON_ANY_NODE, NO_NODE))
         await writer.write_all(others, plan.objects, recorder.attempt, with_status=True)
         forecast = await simulation.foretell()
         pods = [pod for chosen in plan.namespaces for pod in (await simulation.client.list("pods", chosen)).items]
@@ -74,22 +78,11 @@ async def rehearse(client: AsyncClient, plan: Plan) -> None:
     choose_nodes(plan, pods)
 
 
-def _volume_on_any_node(claim: Document) -> Document:
-    spec = {field: claim["spec"].get(field, "") for field in ("accessModes", "storageClassName", "volumeMode")}
-    spec |= {
-        "capacity": claim["spec"]["resources"]["requests"],
-        "hostPath": {"path": "/simulated"},
-        "claimRef": {"namespace": namespace(claim), "name": name(claim), "uid": uid(claim)},
-    }
-    metadata = {"name": claim["spec"].get("volumeName") or f"migrated-{uid(claim)}"}
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
-
-
 def choose_nodes(plan: Plan, pods: Sequence[Document]) -> None:
     """Choose the node for each copied claim. Local volumes that are mounted together share a node. Raises VolumeError."""
     nodes = {name(node): Node.from_dict(node) for node in plan.target.of_kind("Node")}
     users = [*pods, *filter(pod_template, plan.objects.values())]
-    local_claims = {key(entry.claim) for entry in plan.copies if "local" in entry.template["spec"]}
+    local_claims = {key(entry.claim) for entry in plan.copies if not entry.settings.is_shared}
     groups = [{key(entry.claim)} for entry in plan.copies]
     for mounted in filter(None, (claims_of(user) & local_claims for user in users)):
         merged = mounted.union(*(group for group in groups if group & mounted))

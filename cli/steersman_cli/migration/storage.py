@@ -7,6 +7,7 @@ Claims keep the name of their StorageClass. That field is immutable, so with ano
 from __future__ import annotations
 
 import copy
+from dataclasses import replace
 from itertools import permutations
 from pathlib import PurePosixPath
 from typing import Final
@@ -15,7 +16,10 @@ from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace, title, uid, volumes_of
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
 from steersman_common import localvolumes as local
+from steersman_common import volumebuilder
 from steersman_common.savedobjects import controller_of, field_values
+from steersman_common.trash import PERIOD
+from steersman_common.volumebuilder import Settings
 from steersman_common.volumedata import is_provisioned
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
@@ -88,7 +92,7 @@ def _plan_claim(plan: Plan, claim: Document) -> None:
     elif _is_on_file_server(plan, volume) and not plan.options.copy_network_volumes:
         _keep_volume(plan, claim, copy.deepcopy(volume))
     else:
-        plan.copies.append(Copy(claim, _template(plan, claim, volume), _pinned_node(plan, claim, volume)))
+        plan.copies.append(Copy(claim, volume, _settings(plan, claim, volume), _pinned_node(plan, claim, volume)))
         if labels_of(home := plan.source.find("Namespace", namespace(claim))).get(POD_SECURITY) == "restricted":
             plan.note(
                 Level.BLOCKER,
@@ -133,18 +137,22 @@ def _keep_volume(plan: Plan, claim: Document, volume: Document) -> None:
     plan.objects[uid(volume)] = volume
 
 
-def _template(plan: Plan, claim: Document, volume: Document) -> Document:
-    """Return the template of the PersistentVolume that receives a claim's data in the target cluster."""
-    spec, class_name = volume["spec"], claim["spec"].get("storageClassName", "")
+def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
+    """Return the settings of the PersistentVolume that receives a claim's data in the target cluster."""
+    spec, class_name = volume["spec"], volumebuilder.class_name(claim)
     planned = (document for document in plan.of_kind("StorageClass") if name(document) == class_name)
     storage_class = plan.target.find("StorageClass", class_name) or next(planned, {})
     provisioner = storage_class.get("provisioner", NO_PROVISIONER)
     if provisioner not in (NO_PROVISIONER, local.PROVISIONER):
         plan.note(Level.WARNING, claim, f"its data is copied to a local volume, and not to a volume of {provisioner}")
-    parameters = storage_class.get("parameters", {}) if provisioner == local.PROVISIONER else {}
-    if {"ReadWriteMany", "ReadOnlyMany"} & set(claim["spec"]["accessModes"]) and parameters.get("shared") != "true":
-        if (shared := plan.target.find("StorageClass", "shared")).get("provisioner") == local.PROVISIONER:
-            parameters = shared.get("parameters", {})
+    settings = volumebuilder.settings_of_class(storage_class) if provisioner == local.PROVISIONER else Settings()
+    if storage_class.get("reclaimPolicy") == "Retain":
+        settings = replace(settings, reclaim_policy="Retain")
+    if not volumebuilder.SINGLE_NODE_MODES.issuperset(claim["spec"]["accessModes"]) and not settings.is_shared:
+        shared = plan.target.find("StorageClass", "shared")
+        if shared and not volumebuilder.class_problem(claim, shared):
+            parent = volumebuilder.settings_of_class(shared).parent
+            settings = replace(settings, parent=parent, is_shared=True, size="", mount_options=())
         else:
             plan.note(Level.WARNING, claim, "this cluster has no shared storage, so all its pods will run on one node")
     if local.PROVISIONED_BY not in annotations_of(volume):
@@ -156,18 +164,12 @@ def _template(plan: Plan, claim: Document, volume: Document) -> Document:
         )
     # A plain directory had no size limit in the source, and the application may rely on that.
     was_unlimited = spec.keys() & {"hostPath", "local", "nfs"} and not is_provisioned(volume)
-    size = parameters.get("size", local.WATCHED if was_unlimited else "")
-    path = PurePosixPath(parameters.get("path", local.DEFAULT_PARENT), name(volume))
-    return {
-        "metadata": {"labels": labels_of(volume), "annotations": {local.SIZE: size} if size else {}},
-        "spec": {
-            "hostPath" if parameters.get("shared") == "true" else "local": {"path": str(path)},
-            "capacity": dict(spec["capacity"]),
-            "persistentVolumeReclaimPolicy": "Delete"
-            if spec["persistentVolumeReclaimPolicy"] == "Delete"
-            else "Retain",
-        },
-    }
+    original = Settings(
+        size=local.WATCHED if was_unlimited else annotations_of(volume).get(local.SIZE, ""),
+        reclaim_policy=spec["persistentVolumeReclaimPolicy"],
+        period=annotations_of(volume).get(PERIOD, ""),
+    )
+    return volumebuilder.inheriting(settings, original)
 
 
 def _pinned_node(plan: Plan, claim: Document, volume: Document) -> str:

@@ -25,9 +25,10 @@ from steersman_common import localvolumes as local
 from steersman_common.notfound import or_none
 from steersman_common.shell import shell_command
 from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
+from steersman_common.volumebuilder import affinity, moved_volume
 from steersman_common.volumecopies import UNCLAIMED
 from steersman_common.volumedata import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
-from steersman_common.volumelisting import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
+from steersman_common.volumelisting import MISSING, ORPHANED, TERMINATING, Volume, compare
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"
@@ -230,11 +231,6 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     }
 
 
-def affinity(node: Node) -> Document:
-    expression = {"key": HOSTNAME, "operator": "In", "values": [node.metadata.labels.get(HOSTNAME, node.name)]}
-    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
-
-
 async def accept_loss(client: AsyncClient, volume: Volume, target: str = "", occupied: Container[str] = ()) -> str:
     """Let a volume whose data is missing start empty. Returns its node, which is a new one if the old one is gone.
 
@@ -284,30 +280,11 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
 
     `layout` is how that node stores the volume's data. Without it, the volume starts empty.
     """
-    name = old["metadata"]["name"]
-    dropped = (
-        local.COPY_OF,
-        local.LAYOUT,
-        local.ACTUAL_CAPACITY,
-        local.PROBLEM,
-        local.PROBLEM_MESSAGE,
-        local.PROBLEM_REASON,
-        local.MOVING_TO,
-        local.COPIED_TO,
-        local.MOVED_FROM,
-        local.LOSS_ACCEPTED,
-    )
-    annotations = {key: value for key, value in old["metadata"]["annotations"].items() if key not in dropped}
-    annotations |= {local.SELECTED_NODE: node.name} | ({local.LAYOUT: layout} if layout else _starting_empty())
+    new = moved_volume(old, node)
+    annotations = new["metadata"]["annotations"]
+    annotations |= {local.LAYOUT: layout} if layout else _starting_empty()
     if moved_from:
         annotations[local.MOVED_FROM] = moved_from
-    labels = old["metadata"].get("labels", {})
-    new: Document = {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {"name": name, "labels": labels, "annotations": annotations, "finalizers": [local.FINALIZER]},
-        "spec": {**old["spec"], "nodeAffinity": affinity(node)},
-    }
     await replacement.replace(client, old, new)
 
 

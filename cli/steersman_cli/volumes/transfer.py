@@ -9,12 +9,14 @@ from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequen
 from contextlib import asynccontextmanager, suppress
 from typing import Final, Protocol
 
+from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.recovery import VolumeError
+from steersman_common.volumebuilder import attainable_capacity
 
 Start = pb.VolumesStart
 
@@ -169,6 +171,15 @@ async def exported(
         call.stream.cancel()
 
 
+async def check_destination(client: AsyncClient, node: str, volume: Document) -> None:
+    """Raise ApiError or VolumeError unless a node has the disk or shared storage of a new volume. This leaves no data."""
+    call = _Call(client, node)
+    try:
+        await call.start(Start.IMPORT, [volume], hold=True)
+    finally:
+        call.stream.cancel()
+
+
 async def import_volume(
     client: AsyncClient,
     node: str,
@@ -208,6 +219,8 @@ async def staged_import(
     """
     call, digest = _Call(client, node), hashlib.sha256()
 
+    # An expansion that has failed must not make the volume's data impossible to move or restore.
+    volume = merge_patch(volume, {"spec": {"capacity": {"storage": attainable_capacity(volume)}}})
     commit = None
     try:
         ready = await call.start(

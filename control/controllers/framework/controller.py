@@ -63,11 +63,13 @@ class ControllerContext:
     Attributes:
         client: For reading data that no cache holds. Controllers write by returning intents, not through the client.
         informers: The served kinds and their caches.
+        is_simulation: Whether this is a copy of a cluster, whose nodes have no agents.
     """
 
     client: AsyncClient
     clock: Clock
     informers: Informers
+    is_simulation: bool = False
 
     def cache(self, view: type[K], **indexes: Index[K]) -> Cache[K]:
         """Return the shared cache of a kind, and add `indexes` to it. It is synced before the first reconciliation."""

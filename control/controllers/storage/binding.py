@@ -17,10 +17,11 @@ from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import add_finalizer, remove_finalizer
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
-from control.controllers.storage.provisioning import claim_reference, is_copied, provision
+from control.controllers.storage.provisioning import awaits_shared_storage, claim_reference, is_copied, provision
 from control.controllers.storage.volumeview import View
 from control.scheduler.nodeselector import selects
 from control.scheduler.volumes import OLD_CLASS, class_of, incompatible, other_class, requested_size, size, unfit
+from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,
@@ -32,10 +33,12 @@ from steersman._reconciliation.intents import (
 )
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common import volumebuilder
 from steersman_common.localvolumes import (
     PROVISIONED_BY,
     SELECTED_NODE,
     is_local,
+    node_of,
 )
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
@@ -84,10 +87,18 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
             plan.add(Patch.of(claim, {"metadata": {"annotations": {COMPLETED: "yes"}}}))
         if claim.status.phase != "Bound":
             _mark_bound(claim, volume, now, plan)
+        elif is_local(volume) and _has_lowered_request(claim, volume):
+            patch = {"spec": {"capacity": {"storage": claim.spec.resources.requests["storage"]}}}
+            plan.add(Patch.of(volume, patch, if_unchanged=True), f"{claim.key} asks for less after a failed expansion")
         elif is_local(volume) and requested_size(claim) <= size(volume):
-            sync_status(claim, volume, view.node, now, plan)
+            sync_status(claim, volume, view.node, view.storage_class, now, plan)
         else:
             _expand(claim, volume, plan)
+
+
+def _has_lowered_request(claim: PersistentVolumeClaim, volume: PersistentVolume) -> bool:
+    """Whether a claim now requests less than the size to which its volume has failed to grow."""
+    return quantity.units(volumebuilder.attainable_capacity(volume.to_dict())) <= requested_size(claim) < size(volume)
 
 
 def _bind_named_volume(claim: PersistentVolumeClaim, volume: PersistentVolume, default_class: str, plan: Plan) -> None:
@@ -153,6 +164,11 @@ def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
     chosen = next((volume for volume in reserved if is_bound_to(volume, claim)), None)
     if chosen is not None and not is_copied(chosen, view.node):
         plan.reasons.append(f"{chosen.name} is still being copied")
+        return
+    if chosen is not None and view.has_agent and awaits_shared_storage(chosen, view.node):
+        parent = volumebuilder.path_of(chosen.to_dict()).parent
+        text = f'waiting for {node_of(chosen)} to confirm that the shared storage is mounted at "{parent}"'
+        plan.add(RecordEvent(reference(claim), NORMAL, "WaitForSharedStorage", text))
         return
     if chosen is not None:
         annotations: dict[str, str | None] = {COMPLETED: "yes", BOUND_BY: "yes"}

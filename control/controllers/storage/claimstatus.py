@@ -10,23 +10,34 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
 from steersman.clock import rfc3339
 from steersman.types import Node
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common import localvolumes as local
+from steersman_common import volumebuilder
 from steersman_common.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
-OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, *local.PROBLEMS)
+WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, *local.PROBLEMS)  # conditions that also get an event
+OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, *WARNINGS)
 
 
 def sync_status(
-    claim: PersistentVolumeClaim, volume: PersistentVolume, node: Node | None, now: dt.datetime, plan: Plan
+    claim: PersistentVolumeClaim,
+    volume: PersistentVolume,
+    node: Node | None,
+    storage_class: StorageClass | None,
+    now: dt.datetime,
+    plan: Plan,
 ) -> None:
     """Update the status of a bound claim. `node` is the volume's node; None if it is not in the cluster."""
     requested = volume.spec.capacity["storage"]
     # Without a report, assume the requested size, because a volume is created at its full size.
     actual = volume.metadata.annotations.get(local.ACTUAL_CAPACITY, requested)
     messages = _problems(volume, node)
-    if quantity.units(actual) < quantity.units(requested):
+    if mismatch := volumebuilder.mismatch(volume.to_dict(), storage_class.to_dict() if storage_class else None):
+        messages[local.CLASS_MISMATCH] = mismatch
+    if volume.metadata.annotations.get(local.PROBLEM_REASON) == local.RESIZE_FAILED:
+        messages[local.RESIZE_ERROR] = volume.metadata.annotations.get(local.PROBLEM_MESSAGE, "")
+    elif quantity.units(actual) < quantity.units(requested):
         messages[RESIZE_PENDING] = (
             "Waiting for user to (re-)start a pod to finish file system resize of volume on node."
         )
@@ -43,7 +54,7 @@ def sync_status(
     for kind, (message, reason) in wanted.items():
         since = before[kind].last_transition_time if kind in before else rfc3339(now)
         conditions.append(_condition(kind, message, since) | ({"reason": reason} if reason else {}))
-        if kind in local.PROBLEMS and kind not in before:
+        if kind in WARNINGS and kind not in before:
             plan.add(RecordEvent(reference(claim), WARNING, kind, message))
     if before.keys() & local.PROBLEMS and not messages.keys() & local.PROBLEMS:
         plan.add(RecordEvent(reference(claim), NORMAL, "VolumeRecovered", f"Volume {volume.name} is usable again"))

@@ -28,7 +28,9 @@ from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, Sto
 from steersman_common.localvolumes import (
     COPY_OF,
     FINALIZER,
+    IMAGE,
     JOURNAL,
+    LAYOUT,
     PROTECTION,
     SELECTED_NODE,
     is_local,
@@ -60,6 +62,11 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     return plan.result()
 
 
+def _is_simulated(node: Node) -> bool:
+    """Whether a node belongs to a test cluster."""
+    return node.status.node_info.container_runtime_version.startswith("simulated://")
+
+
 def _bound_volume(claim: PersistentVolumeClaim) -> tuple[str, ...]:
     """Index a bound claim by the name of its volume."""
     return (claim.spec.volume_name,) if claim.status.phase == "Bound" else ()
@@ -73,6 +80,7 @@ class PersistentVolumeController(Controller[Key, View]):
 
     def __init__(self, context: ControllerContext) -> None:
         self._client = context.client
+        self._is_simulation = context.is_simulation
         self._claims = context.cache(PersistentVolumeClaim, bound_volume=_bound_volume)
         self._volumes = context.cache(PersistentVolume)
         self._classes = context.cache(StorageClass)
@@ -111,7 +119,7 @@ class PersistentVolumeController(Controller[Key, View]):
                         enqueue((claim.namespace, claim.name), self._pods.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
-            if (node := new or old) is not None and (new is None or old is None):
+            if (node := new or old) is not None and (new is None or old is None or old.ready != new.ready):
                 for volume in self._volumes.list():
                     if node_of(volume) == node.name and volume.spec.claim_ref is not None:
                         enqueue(
@@ -131,7 +139,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 if new is not None and volume.spec.storage_class_name == new.name:
                     enqueue(("", volume.name), self._classes.change_revision)
             for claim in self._claims.list():
-                if new is not None and not claim.spec.volume_name and class_of(claim) in ("", new.name):
+                if new is not None and class_of(claim) in ("", new.name):
                     enqueue((claim.namespace, claim.name), self._classes.change_revision)
 
         enqueue_changed(self._trash, enqueue)
@@ -180,24 +188,44 @@ class PersistentVolumeController(Controller[Key, View]):
             volume = self._volumes.get("", claim.spec.volume_name)
             node = self._nodes.get("", node_of(volume)) if volume is not None else None
             return View(
-                claim, volume, node=node, used=await self._is_in_use(claim), default_class=self._default_class()
+                claim,
+                volume,
+                storage_class=self._classes.get("", class_of(claim)),
+                node=node,
+                used=await self._is_in_use(claim),
+                default_class=self._default_class(),
             )
         storage_class = self._classes.get("", class_of(claim))
         selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._clone_source(claim)
-        if original is not None:
-            selected = node_of(original)
+        provisioned = self._volumes.get("", f"pvc-{claim.uid}")
+        if provisioned is not None and is_local(provisioned):
+            selected = node_of(provisioned)
+        elif original is not None:
+            selected = self._copier(original)
+        node = self._nodes.get("", selected) if selected else None
         return View(
             claim,
             None,
             tuple(volume for volume in self._volumes.list() if not self._has_lost_claim_ref(volume)),
             storage_class,
             waits=storage_class is not None and not selected and waits(claim, storage_class),
-            node=self._nodes.get("", selected) if selected else None,
+            node=node,
             used=await self._is_in_use(claim),
             placed=self._pod_nodes.get(key, ""),
             default_class=self._default_class(),
             original=original,
+            has_agent=node is not None and not self._is_simulation and not _is_simulated(node),
         )
+
+    def _copier(self, original: PersistentVolume) -> str:
+        """Return the node that clones a volume. Any node can read a shared directory, if the volume's node is gone."""
+        own = node_of(original)
+        if original.spec.host_path is None or not own:
+            return own
+        node = self._nodes.get("", own)
+        if node is not None and (node.ready or original.metadata.annotations.get(LAYOUT) == IMAGE):
+            return own
+        return min((other.name for other in self._nodes.list() if other.ready), default=own)
 
     def _has_lost_claim_ref(self, volume: PersistentVolume) -> bool:
         """Return whether a volume only looks free, because a user has replaced it while it was bound."""

@@ -4,39 +4,42 @@ With the StorageClass parameter `shared`, the directory is on a file system that
 pods can run on any node.
 
 This module creates only the PersistentVolume. The node's agent creates the directory when a pod first mounts it, and
-deletes it with the volume. A clone (`dataSource`) is copied immediately, by the node that has the source. Claims of other
+deletes it with the volume. A clone (`dataSource`) is copied immediately, by the node that has the source, and a shared
+volume's directory is created immediately. Their claims are bound when the node has confirmed that. Claims of other
 provisioners get the annotation that triggers external provisioning.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 
-from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
+from control.scheduler.volumes import NO_PROVISIONER, requested_size
+from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common import versions, volumebuilder
 from steersman_common.localvolumes import (
     COPY_OF,
-    DEFAULT_PARENT,
-    FINALIZER,
-    PROVISIONED_BY,
+    IMAGE,
+    LAYOUT,
     PROVISIONER,
     SELECTED_NODE,
     SIZE,
     WATCHED,
     is_local,
     name_on_node,
+    node_of,
 )
-from steersman_common.trash import PERIOD
 
-HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
 PROVISIONER_ANNOTATIONS: Final = (
     "volume.kubernetes.io/storage-provisioner",
     "volume.beta.kubernetes.io/storage-provisioner",
 )
-MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
+# The first version whose agents copy a clone into the layout of its class, and confirm a new shared volume.
+CLASS_AWARE_AGENTS: Final = (0, 7, 0)
 
 
 def provision(
@@ -75,34 +78,51 @@ def _provision_local(
     original: PersistentVolume | None,
     plan: Plan,
 ) -> None:
-    if problem := _local_problem(claim, storage_class) or _clone_problem(claim, original):
+    try:
+        settings = volumebuilder.settings_for(claim.to_dict(), storage_class.to_dict())
+        problem = _request_problem(claim) or _clone_problem(claim, original)
+    except volumebuilder.UnsuitableClassError as error:
+        problem = str(error)
+    if not problem and original is not None:
+        problem = _copier_problem(original, storage_class, node)
+    if problem:
         text = f'failed to provision volume with StorageClass "{storage_class.name}": {problem}'
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
-    elif node is None:
+        return
+    if node is None:
         plan.add(_clear_selected_node(claim), f"the selected node of {claim.key} no longer exists")
-    else:
-        document = volume_for(claim, storage_class, node, original)
-        done = RecordEvent(reference(claim), NORMAL, "ProvisioningSucceeded", "Successfully provisioned volume {name}")
-        plan.add(Create(document, done=done), f"provision a directory for {claim.key} on {node.name}")
+        return
+    stays_in_class = original is not None and original.spec.storage_class_name == storage_class.name
+    if original is not None and stays_in_class and original.metadata.annotations.get(SIZE) == WATCHED:
+        settings = replace(settings, size=settings.size or WATCHED)  # its data may exceed its capacity
+    document = volumebuilder.build_volume(f"pvc-{claim.uid}", volumebuilder.request_of(claim.to_dict()), settings, node)
+    if original is not None:
+        document["metadata"]["annotations"][COPY_OF] = str(volumebuilder.path_of(original.to_dict()))
+    done = RecordEvent(reference(claim), NORMAL, "ProvisioningSucceeded", "Successfully provisioned volume {name}")
+    plan.add(Create(document, done=done), f"provision a directory for {claim.key} on {node.name}")
 
 
-def _is_shared(storage_class: StorageClass) -> bool:
-    """Whether the class's directory is the same one on all nodes."""
-    return storage_class.parameters.get("shared") == "true"
-
-
-def _local_problem(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
-    """Return why a claim cannot get a local volume, or "" if it can."""
-    spec = claim.spec
-    if SELECTED_NODE not in claim.metadata.annotations and spec.data_source is None:
+def _request_problem(claim: PersistentVolumeClaim) -> str:
+    """Return why a claim cannot get a volume from any class of this provisioner, or ""."""
+    if SELECTED_NODE not in claim.metadata.annotations and claim.spec.data_source is None:
         return "no node is selected: set volumeBindingMode WaitForFirstConsumer in the StorageClass"
-    if spec.selector is not None:
-        return "claim.Spec.Selector is not supported"
-    if _is_shared(storage_class):
-        return "" if spec.volume_mode == "Filesystem" else "shared volumes do not support volumeMode Block"
-    if not MODES.issuperset(spec.access_modes):
-        return "local volumes only support the access modes ReadWriteOnce and ReadWriteOncePod"
+    return "" if claim.spec.selector is None else "claim.Spec.Selector is not supported"
+
+
+def _copier_problem(original: PersistentVolume, storage_class: StorageClass, node: Node | None) -> str:
+    """Return why the source's node cannot make a clone, or ""."""
+    if node is None:
+        return f"the source is on {node_of(original)}, which is not in the cluster"
+    version = _agent_version(node)
+    may_be_image = original.spec.host_path is None or original.metadata.annotations.get(LAYOUT) == IMAGE
+    is_shared = volumebuilder.settings_of_class(storage_class.to_dict()).is_shared
+    if may_be_image and is_shared and version and version < CLASS_AWARE_AGENTS:
+        return f"the agent of {node.name} is too old to clone this volume into shared storage: upgrade it"
     return ""
+
+
+def _agent_version(node: Node) -> versions.Version:
+    return versions.of_agent(node.status.node_info.kubelet_version)
 
 
 def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
@@ -120,9 +140,10 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
         )
     if original.spec.volume_mode != claim.spec.volume_mode:
         return f"the source has volumeMode {original.spec.volume_mode}, but the claim requests {claim.spec.volume_mode}"
-    if requested_size(claim) < size(original):
+    capacity = volumebuilder.attainable_capacity(original.to_dict())
+    if requested_size(claim) < quantity.units(capacity):
         return (
-            f"the source has a capacity of {original.spec.capacity['storage']}, but the claim requests only "
+            f"the source has a capacity of {capacity}, but the claim requests only "
             f"{claim.spec.resources.requests['storage']}"
         )
     return ""
@@ -132,52 +153,6 @@ def _clear_selected_node(claim: PersistentVolumeClaim) -> Patch:
     """Let the scheduler choose another node."""
     patch: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
     return Patch.of(claim, patch)
-
-
-def volume_for(
-    claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node, original: PersistentVolume | None = None
-) -> dict[str, Any]:
-    """Build a PersistentVolume that is pre-bound to the claim."""
-    name = f"pvc-{claim.uid}"
-    hostname = node.metadata.labels.get(HOSTNAME, node.name)
-    expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
-    path = f"{storage_class.parameters.get('path', DEFAULT_PARENT).rstrip('/')}/{name}"
-    annotations = {PROVISIONED_BY: PROVISIONER, SELECTED_NODE: node.name}
-    if size_mode := storage_class.parameters.get("size"):
-        annotations[SIZE] = size_mode
-    if any(owner.controller and owner.kind == "Pod" for owner in claim.metadata.owner_references):
-        annotations[PERIOD] = "0"  # ephemeral volumes would push real data out of the trash
-    if original is not None:
-        source = original.spec.local or original.spec.host_path
-        assert source is not None
-        annotations[COPY_OF] = source.path
-        if original.metadata.annotations.get(SIZE) == WATCHED:  # a clone has its source's layout, and may be as large
-            annotations[SIZE] = WATCHED
-    location: dict[str, Any] = {
-        "local": {"path": path},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},
-    }
-    if _is_shared(storage_class):
-        location = {"hostPath": {"path": path, "type": ""}}
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {
-            "name": name,
-            "annotations": annotations,
-            "finalizers": [FINALIZER],
-        },
-        "spec": {
-            "accessModes": list(claim.spec.access_modes),
-            "capacity": {"storage": claim.spec.resources.requests["storage"]},
-            "claimRef": claim_reference(claim),
-            **location,
-            "persistentVolumeReclaimPolicy": storage_class.reclaim_policy,
-            "storageClassName": storage_class.name,
-            "volumeMode": claim.spec.volume_mode,
-            **({"mountOptions": list(storage_class.mount_options)} if storage_class.mount_options else {}),
-        },
-    }
 
 
 def claim_reference(claim: PersistentVolumeClaim) -> dict[str, str]:
@@ -194,6 +169,13 @@ def claim_reference(claim: PersistentVolumeClaim) -> dict[str, str]:
 def is_copied(volume: PersistentVolume, node: Node | None) -> bool:
     """Whether a volume has received all of its initial data."""
     return COPY_OF not in volume.metadata.annotations or not directory_is_gone(volume, node)
+
+
+def awaits_shared_storage(volume: PersistentVolume, node: Node | None) -> bool:
+    """Whether a new shared volume's node has yet to confirm its directory. If it cannot answer, any node may create it."""
+    if not is_local(volume) or volume.spec.host_path is None or LAYOUT in volume.metadata.annotations:
+        return False
+    return node is not None and node.ready and _agent_version(node) >= CLASS_AWARE_AGENTS
 
 
 def directory_is_gone(volume: PersistentVolume, node: Node | None) -> bool:

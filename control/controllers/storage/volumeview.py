@@ -27,6 +27,7 @@ class View:
         namespace_uid: the UID of the claim's namespace, if the volume does not record it yet.
         disposal: set if the volume is being deleted and goes to the trash.
         is_moving: whether `steer volume move` is replacing the volume, which needs it to have no finalizers.
+        has_agent: whether a real agent reports on the volumes of `node`. Simulated nodes do not.
     """
 
     claim: PersistentVolumeClaim | None = None
@@ -43,3 +44,4 @@ class View:
     namespace_uid: str = ""
     disposal: Disposal | None = None
     is_moving: bool = False
+    has_agent: bool = True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -11,11 +12,13 @@ import pytest
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman_cli.commands.admin import migrate
-from steersman_cli.migration import migrator, planner, rehearsal, stopping, workloads
+from steersman_cli.migration import migrator, planner, reader, rehearsal, stopping, workloads
 from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
+from steersman_common.localvolumes import FINGERPRINT
+from steersman_common.volumebuilder import Settings
 
 
 def make(path: str, api_version: str = "v1", metadata: Document | None = None, **fields: Any) -> Document:
@@ -232,6 +235,31 @@ async def test_a_claim_is_read_on_the_node_to_which_it_is_still_attached() -> No
     with pytest.raises(MigrationError):
         await migrator.Migrator(Mock(), source, plan, "image", Mock())._copy(plan.copies[0])
     assert '"nodeName": "b"' in source.run.call_args_list[0].kwargs["stdin"]
+
+
+@pytest.mark.parametrize(
+    ("mode", "problem"), [("ReadWriteOnce", "files have changed"), ("ReadWriteOncePod", "may have newer data")]
+)
+async def test_a_completed_claim_is_compared_although_a_pod_reads_it_in_the_source(
+    monkeypatch: pytest.MonkeyPatch, mode: str, problem: str
+) -> None:
+    claim, volume = bound(claim={"spec": {"accessModes": [mode]}})
+    plan = plan_for(claim, volume, VIEWER)
+    plan.completed, plan.target = ["shop"], Inventory([claim])
+    copied = make("PersistentVolume/data", metadata={"annotations": {FINGERPRINT: "before"}})
+    pod = Mock(measure=AsyncMock(return_value=reader.Contents(0, 2, "after")))
+    monkeypatch.setattr(reader, "running", lambda *_: nullcontext(pod))
+    monkeypatch.setattr(migrator.Migrator, "_verify", AsyncMock(return_value=copied))
+    client, source = Mock(get=AsyncMock(return_value=copied)), Mock(get=AsyncMock(return_value=[VIEWER]))
+    with pytest.raises(MigrationError, match=problem):
+        await migrator.Migrator(client, source, plan, "image", Mock()).verify_completed()
+
+
+def test_a_copy_gets_the_settings_of_its_class_here() -> None:
+    fast = make("StorageClass/fast", provisioner="steersman.io/local", reclaimPolicy="Retain", mountOptions=["noexec"])
+    fast["parameters"] = {"path": "/mnt/nvme", "size": "reserved"}
+    (entry,) = plan_for(*bound(), fast).copies
+    assert entry.settings == Settings("/mnt/nvme", size="reserved", reclaim_policy="Retain", mount_options=("noexec",))
 
 
 def test_a_foreign_class_keeps_its_name_and_does_not_become_the_default() -> None:

@@ -6,13 +6,13 @@ import asyncio
 
 import pytest
 
-from control.controllers.storage.provisioning import volume_for
 from control.controllers.storage.trash import Disposal, _trashed_volume
 from steersman.types import Node
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman.types.storage import PersistentVolume
 from steersman.v1.node_pb2 import TrashErasure
 from steersman_common.trash import TrashedVolume
-from tests.sim.controllers.volumes import claim, storage_class
+from steersman_common.volumebuilder import Settings, build_volume, request_of
+from tests.sim.controllers.volumes import claim
 from tests.unit.control.sessions.plane import running_plane
 
 UID = "00000000-0000-4000-8000-000000000001"
@@ -20,11 +20,9 @@ UID = "00000000-0000-4000-8000-000000000001"
 
 @pytest.mark.parametrize(("node", "lag", "erased"), [("node-1", 0, True), ("node-2", 0, False), ("node-1", 1, False)])
 async def test_a_request_to_erase_needs_the_volumes_node_and_its_revision(node: str, lag: int, erased: bool) -> None:
-    owner = PersistentVolumeClaim.from_dict(
-        claim() | {"metadata": {"name": "data", "namespace": "default", "uid": UID}}
-    )
-    document = volume_for(
-        owner, StorageClass.from_dict(storage_class()), Node.from_dict({"metadata": {"name": "node-1"}})
+    owner = claim() | {"metadata": {"name": "data", "namespace": "default", "uid": UID}}
+    document = build_volume(
+        f"pvc-{UID}", request_of(owner), Settings(), Node.from_dict({"metadata": {"name": "node-1"}})
     )
     document["metadata"]["uid"] = UID
     volume = PersistentVolume.from_dict(document)

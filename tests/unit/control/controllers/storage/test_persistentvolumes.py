@@ -16,6 +16,7 @@ from control.scheduler.volumes import OLD_CLASS, unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common import localvolumes as local
 from steersman_common.localvolumes import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
@@ -379,3 +380,63 @@ def test_volume_is_reconciled_when_its_claim_is_deleted_before_it_is_bound() -> 
     (claim_changed,) = caches[PersistentVolumeClaim].subscribe.call_args.args
     claim_changed(claim(meta=GONE), None)
     assert [call.args[0] for call in enqueue.call_args_list] == [("ka", "c"), ("", "v")]
+
+
+# --- shared volumes and failed expansions ---
+
+SHARED = StorageClass.from_dict(local.shared_class())
+
+
+def node_with_agent(version: str) -> Node:
+    status = {
+        "nodeInfo": {"kubeletVersion": f"v1.0.0+steersman.{version}"},
+        "conditions": [{"type": "Ready", "status": "True"}],
+    }
+    return Node.from_dict({"metadata": {"name": "node-2"}, "status": status})
+
+
+def reported(size: str = "1Gi", annotations: Any = None, **spec: Any) -> PersistentVolume:
+    return volume(size=size, meta={"annotations": MADE["annotations"] | (annotations or {})}, claimRef=HELD, **spec)
+
+
+@pytest.mark.parametrize(
+    ("version", "annotations", "step"),
+    [("0.7.0", {}, RecordEvent), ("0.7.0", {local.LAYOUT: local.DIRECTORY}, Patch), ("0.6.0", {}, Patch)],
+)
+def test_a_shared_claim_is_bound_when_its_node_has_confirmed_the_directory(
+    now: Any, version: str, annotations: Any, step: type
+) -> None:
+    new = reported(annotations=annotations, hostPath={"path": "/shared/v"})
+    (intent,) = reconcile(View(claim(), volumes=(new,), node=node_with_agent(version)), now).intents
+    assert isinstance(intent, step)
+
+
+def test_an_old_agent_is_not_asked_to_clone_into_shared_storage(now: Any) -> None:
+    original = volume("pvc-1", meta=MADE, local={"path": "/volumes/pvc-1"})
+    wanted = claim(dataSource=SOURCE, storageClassName="shared")
+    view = View(wanted, storage_class=SHARED, node=node_with_agent("0.6.0"), original=original)
+    (event,) = reconcile(view, now).intents
+    assert isinstance(event, RecordEvent)
+    assert "too old" in event.message
+
+
+def test_a_local_volume_of_a_shared_class_is_reported(now: Any) -> None:
+    view = View(claim(phase="Bound", volumeName="v"), reported(local={"path": "/v"}), storage_class=SHARED, node=node())
+    event, status = reconcile(view, now).intents
+    assert event.reason == status.status["conditions"][0]["type"] == local.CLASS_MISMATCH
+
+
+FAILED = reported(
+    "9Ti", {local.PROBLEM_REASON: local.RESIZE_FAILED, local.ACTUAL_CAPACITY: "1Gi"}, local={"path": "/v"}
+)
+
+
+def test_a_failed_expansion_is_a_condition_and_keeps_the_capacity(now: Any) -> None:
+    _, status = reconcile(View(claim("9Ti", "Bound", volumeName="v"), FAILED, node=node()), now).intents
+    assert [condition["type"] for condition in status.status["conditions"]] == [local.RESIZE_ERROR]
+    assert status.status["capacity"] == {"storage": "1Gi"}
+
+
+def test_a_failed_expansion_can_be_repeated_with_a_smaller_size(now: Any) -> None:
+    (patch,) = reconcile(View(claim("2Gi", "Bound", volumeName="v"), FAILED, node=node()), now).intents
+    assert patch.patch == {"spec": {"capacity": {"storage": "2Gi"}}}
