@@ -402,6 +402,7 @@ steersman.v1.HistoryEntry.before_forgotten: 7 bool
 steersman.v1.HistoryEntry.cause: 4 steersman.v1.Cause
 steersman.v1.HistoryEntry.chain: 5 repeated steersman.v1.HistoryLink
 steersman.v1.HistoryEntry.changes: 6 repeated steersman.v1.FieldChange
+steersman.v1.HistoryEntry.create_revision: 9 int64
 steersman.v1.HistoryEntry.kind: 3 steersman.v1.WatchEvent.Kind
 steersman.v1.HistoryEntry.object: 8 steersman.v1.Object
 steersman.v1.HistoryEntry.revision: 1 int64

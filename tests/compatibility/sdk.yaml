@@ -594,6 +594,8 @@ steersman.limits.allow_all_open_files: ()
 steersman.localvolumes: module
 steersman.localvolumes.ACTUAL_CAPACITY: value
 steersman.localvolumes.ADOPTED: value
+steersman.localvolumes.CLASS_MISMATCH: value
+steersman.localvolumes.CLONE_ADVICE: value
 steersman.localvolumes.COPIED_TO: value
 steersman.localvolumes.COPY_OF: value
 steersman.localvolumes.DATA_MISSING: value
@@ -603,6 +605,7 @@ steersman.localvolumes.DIRECTORY: value
 steersman.localvolumes.DISK_FULL: value
 steersman.localvolumes.DISK_UNAVAILABLE: value
 steersman.localvolumes.FINALIZER: value
+steersman.localvolumes.FINGERPRINT: value
 steersman.localvolumes.IMAGE: value
 steersman.localvolumes.JOURNAL: value
 steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
@@ -620,6 +623,8 @@ steersman.localvolumes.PROVISIONED_BY: value
 steersman.localvolumes.PROVISIONER: value
 steersman.localvolumes.READ_ONLY: value
 steersman.localvolumes.RESERVED: value
+steersman.localvolumes.RESIZE_ERROR: value
+steersman.localvolumes.RESIZE_FAILED: value
 steersman.localvolumes.SELECTED_NODE: value
 steersman.localvolumes.SHARED_PATH: value
 steersman.localvolumes.SIZE: value
@@ -633,6 +638,7 @@ steersman.localvolumes.no_disk_message: '(volume, reason)'
 steersman.localvolumes.node_gone_message: (volume)
 steersman.localvolumes.node_of: (volume)
 steersman.localvolumes.shared_class: ()
+steersman.localvolumes.shared_image_message: '(volume, node)'
 steersman.logs: module
 steersman.logs.LineFormatter: class ()
 steersman.logs.LineFormatter.default_msec_format: value
