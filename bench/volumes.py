@@ -13,7 +13,7 @@ from typing import Final
 from bench.harness import CLOCK, Figure
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import provisioned
+from node.volumes import erasure, provisioned
 
 ROUNDS: Final = 5  # the rounds alternate, because a shared disk's speed changes within seconds
 CHUNK: Final = 1 << 20
@@ -68,7 +68,7 @@ def volume_and_directory(size: str) -> Iterator[tuple[Path, Path]]:
         try:
             yield mounted, folder
         finally:
-            provisioned.delete(volume, folder / "notes")
+            erasure.delete_volume(volume, folder / "notes", [])
 
 
 def run() -> list[Figure]:

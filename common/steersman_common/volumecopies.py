@@ -134,6 +134,20 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
     return Copies(subject, sorted(others, key=rank))
 
 
+def competing_copies(listing: Listing, volume: Volume) -> list[Copy]:
+    """Return the orphaned copies of a claim's own data that may have changes that its volume lacks."""
+    copies = []
+    for copy in copies_of(listing, volume).worth_keeping:
+        other = copy.volume
+        if other.status != ORPHANED or copy.relation == Relation.UNRELATED:
+            continue
+        if other.document.get("empty") or other.document.get("uid") == "":  # no pod has used it
+            continue
+        if other.path == volume.path or (other.claim, other.data_id) == (volume.claim, volume.data_id):
+            copies.append(copy)
+    return copies
+
+
 def may_be_related(volume: Volume, other: Volume) -> bool:
     """Whether two copies share a data ID, a claim or a path."""
     return volume.data_id == other.data_id != "" or volume.claim == other.claim != "" or volume.path == other.path != ""

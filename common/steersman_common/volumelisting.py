@@ -33,10 +33,17 @@ class Presence(StrEnum):
 
 
 class Disks(msgspec.Struct, frozen=True):
-    """An agent's page `volumes`: the description of each volume, and why some directories cannot be searched."""
+    """An agent's page `volumes`.
+
+    Attributes:
+        volumes: the description of each provisioned volume.
+        unreadable: by directory, why it cannot be searched.
+        hand_made: the names of the hand-made volumes that have data on the node. None: the agent is too old to tell.
+    """
 
     volumes: list[dict[str, Any]]
     unreadable: dict[str, str] = {}
+    hand_made: list[str] | None = msgspec.field(default=None, name="handMade")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +57,8 @@ class Volume:
         document: the PersistentVolume. For an orphan, the description that its node reports.
         trashed: the TrashedVolume, if the volume is in the trash.
         data_id: "" if an orphan does not record it.
-        seen_on: the other nodes that show this data, as they do if they mount the same disk.
+        seen_on: the other nodes that show this data, as they do if they mount the same disk. For a hand-made volume
+            that is not tied to one node, the nodes that may have data at its path.
     """
 
     name: str
@@ -172,6 +180,7 @@ def join(
     unreadable = {node: "; ".join(answer.unreadable.values()) for node, answer in disks.items() if answer.unreadable}
     on_disk = {node: answer.volumes for node, answer in disks.items()}
     volumes = _without_trash(compare(stored, nodes, on_disk), [*earlier_trash, *trash], on_disk)
+    volumes = [_with_holders(volume, disks) for volume in volumes]
     by_place = _by_place(on_disk)
     departed = {volume.node for volume in (*volumes, *trash)} - {"", *answers}
     departed -= {node["metadata"]["name"] for node in nodes}
@@ -185,25 +194,41 @@ def join(
     return Listing([doubted(volume) for volume in volumes], unsearched, trash, unreadable)
 
 
+def _with_holders(volume: Volume, disks: Mapping[str, Disks]) -> Volume:
+    """Find the data of a hand-made volume that is not tied to one node. It is wherever its pods have run."""
+    if volume.node or is_provisioned(volume.document):
+        return volume
+    nodes = [node for node, answer in disks.items() if answer.hand_made is None or volume.name in answer.hand_made]
+    return replace(volume, seen_on=tuple(nodes))
+
+
 def _without_trash(
     volumes: Iterable[Volume], trash: Sequence[Volume], on_disk: Mapping[str, list[Document]]
 ) -> list[Volume]:
-    """Drop the orphans that are the data of trashed volumes."""
+    """Drop the orphans that are the data of trashed volumes.
+
+    A second node may show the same disk. But what it shows counts as a copy of its own, unless the trashed volume's node
+    shows the same file. It may have been salvaged from that node's disk.
+    """
     places = {(volume.node, volume.path) for volume in trash}
     places |= {(node, entry["path"]) for node, entries in on_disk.items() for entry in entries if entry.get("trashed")}
-    # Another node may see the same disk. Its own outdated copy would have another UID.
-    users: set[tuple[str, str | None]] = set()
-    for volume in trash:
-        assert volume.trashed is not None
-        users |= {(volume.path, uid) for uid in (None, *volume.trashed.volume_uids)}
-    for (node, path), entry in _by_place(on_disk).items():
-        if (node, path) in places:
-            users.add((path, entry.get("uid")))
+    by_path: dict[str, list[Document]] = {}
+    for place, entry in _by_place(on_disk).items():
+        if place in places:
+            by_path.setdefault(entry["path"], []).append(entry)
 
     def is_trashed(orphan: Volume) -> bool:
-        return (orphan.path, orphan.document.get("uid")) in users or ("", orphan.path) in places
+        if ("", orphan.path) in places:
+            return True
+        return any(_is_same_file(entry, orphan.document) for entry in by_path.get(orphan.path, ()))
 
     return [volume for volume in volumes if not (volume.status == ORPHANED and is_trashed(volume))]
+
+
+def _is_same_file(description: Document, other: Document) -> bool:
+    """Whether two nodes describe one volume. A copy has the same UID, but another inode. Older agents send no inode."""
+    inodes = {entry["inode"] for entry in (description, other) if "inode" in entry}
+    return description.get("uid") == other.get("uid") and len(inodes) <= 1
 
 
 def compare(
@@ -240,6 +265,8 @@ def _by_place(on_disk: Mapping[str, list[Document]]) -> dict[tuple[str, str], Do
 def _is_same_disk(volume: Volume, own: Document, other: Document) -> bool:
     """Whether another node's description at a volume's path is of that volume's data, and not of a second copy."""
     if volume.status == MISSING:
+        return False
+    if "inode" in own and "inode" in other and own["inode"] != other["inode"]:
         return False
     return other.get("uid") == volume.document["metadata"]["uid"] or not ("uid" in other or "uid" in own)
 
@@ -285,7 +312,7 @@ def _path(document: Document) -> str:
     return str(PurePosixPath(source["path"])) if source else ""
 
 
-def _hostname(document: Document) -> str:
+def hostname_of(document: Document) -> str:
     """Return the host name that a PersistentVolume is tied to, or "" unless there is exactly one."""
     hostnames = {
         value
@@ -299,7 +326,7 @@ def _hostname(document: Document) -> str:
 
 def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
     metadata, spec = document["metadata"], document["spec"]
-    annotations, hostname = metadata.get("annotations", {}), _hostname(document)
+    annotations, hostname = metadata.get("annotations", {}), hostname_of(document)
     node = by_hostname.get(hostname, hostname)
     if hostname and hostname not in by_hostname:
         node = annotations.get(local.SELECTED_NODE, hostname)  # a node's name may differ from its host name

@@ -33,7 +33,7 @@ from control.controllers.network.addresspool import parse_pool
 from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
-from control.member import apiaddress, bootstrap, relocation
+from control.member import apiaddress, bootstrap, relocation, volumecopies
 from control.member.supervision import Part, Pausable, supervise
 from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
@@ -86,12 +86,13 @@ class LeaderTasks:
         await bootstrap.ensure(
             self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
         )
+        await volumecopies.hold_claims(self.client, self.store)
         await self.sessions.lease.load()
         self.prepared_term = self.context.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
             "backup schedule": self.backup_schedule,
-            "node sessions": partial(self.sessions.lead, self._run_ingress_controller),
+            "node sessions": partial(self.sessions.lead, self._run_ingress_controller, self._search_for_copies),
             "controllers": self.controllers.run,
             "python policies": PolicyControllers(
                 self.policies, self.handlers, self.client, self.context.clock, self.context.entropy
@@ -141,6 +142,10 @@ class LeaderTasks:
             has_pool=bool(self.config.load_balancer_addresses),
         )
         await supervise("the Ingress controller", controller.run)
+
+    async def _search_for_copies(self, feeds: Feeds) -> None:
+        search = volumecopies.CopySearch(self.client, feeds, self.sessions.connect)
+        await supervise("the search for copies of volumes", search.run)
 
     async def _run_controllers(self) -> None:
         """Run a fresh set of controllers and a scheduler. Node heartbeat timeouts start from now."""

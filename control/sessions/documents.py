@@ -24,10 +24,13 @@ from steersman_common import conditionfields, podencryption, proxyhealth
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.ipfamilies import Family, family_of, pod_cidrs
 from steersman_common.labels import ZONE_LABEL
-from steersman_common.localvolumes import node_of
+from steersman_common.localvolumes import JOURNAL, is_local, node_of
 from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman_common.references import Reference, pod_references
 from steersman_common.trash import TrashedVolume
+from steersman_common.volumelisting import hostname_of
+
+ANY_HOST = "*"
 
 AGENT_CONDITIONS = frozenset(
     {
@@ -184,11 +187,13 @@ class VolumeDocument(RawObject, frozen=True):
         claim: the bound claim, as "namespace/name".
         node_name: the node, if the volume was provisioned as a local directory.
         secrets: the Secrets that the CSI driver needs on a node.
+        hand_made_on: if a user has chosen a host path, the host name that the volume is tied to, or else ANY_HOST.
     """
 
     claim: str = ""
     node_name: str = ""
     secrets: tuple[str, ...] = ()
+    hand_made_on: str = ""
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
@@ -202,7 +207,16 @@ class VolumeDocument(RawObject, frozen=True):
             claim=f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else "",
             node_name=node_of(volume),
             secrets=_secrets(volume),
+            hand_made_on=_hand_made_on(volume, raw),
         )
+
+
+def _hand_made_on(volume: PersistentVolume, raw: bytes) -> str:
+    if is_local(volume) or (volume.spec.local is None and volume.spec.host_path is None):
+        return ""
+    if JOURNAL in volume.metadata.annotations:
+        return ""
+    return hostname_of(msgspec.json.decode(raw)) or ANY_HOST
 
 
 def _secrets(volume: PersistentVolume) -> tuple[str, ...]:

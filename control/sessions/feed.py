@@ -10,6 +10,7 @@ sent. A slow node therefore receives only the latest state, never a backlog, and
 Other kinds are routed as follows:
 - A claim goes to the nodes whose pods use it, with its PersistentVolume and the Secrets for the volume's driver.
 - A local PersistentVolume also goes to the node that hosts it, which removes the directory when the volume is deleted.
+- A hand-made PersistentVolume with a host path goes to the nodes that may have its data, so that they never erase it.
 - A VolumeAttachment or TrashedVolume goes to its node.
 - A NetworkPolicy goes to the nodes of the pods that it selects, with data about its peers (see `networkpolicies`).
 
@@ -32,6 +33,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from control.sessions.documents import (
+    ANY_HOST,
     ClaimDocument,
     ConfigMapDocument,
     CSIDriverDocument,
@@ -64,6 +66,7 @@ from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common import corefile
 from steersman_common.nodelabels import EXCLUDED
+from steersman_common.volumelisting import HOSTNAME
 
 log = logging.getLogger(__name__)
 
@@ -139,6 +142,7 @@ class Feeds:
             indexes={
                 "node": lambda volume: (volume.node_name,) if volume.node_name else (),
                 "Secret": lambda volume: volume.secrets,
+                "hand-made": lambda volume: (volume.hand_made_on,) if volume.hand_made_on else (),
             },
         )
         self.attachments: Cache[VolumeAttachmentDocument] = GuardedCache(
@@ -246,11 +250,18 @@ class Feeds:
         for pod in self.pods.by_index("node", node):
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
+        for host in self._hosts(node):
+            feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("hand-made", host))
         for kind in OF_ONE_NODE:
             feed.mark((kind, document.name) for document in self._caches[kind].by_index("node", node))
         feed.mark((*self.for_proxies, CUSTOM_DNS))
         feed.mark(self._policies.marks(node))
         return feed
+
+    def _hosts(self, node: str) -> tuple[str, str]:
+        """The values of `VolumeDocument.hand_made_on` that include a node."""
+        document = self.nodes.get("", node)
+        return ANY_HOST, document.metadata.labels.get(HOSTNAME, node) if document is not None else node
 
     def documents(self, kind: str) -> list[RawObject]:
         """Return all cached objects of a kind."""
@@ -329,9 +340,10 @@ class Feeds:
             return self._policies.needed(kind, key, node)
         if kind == "PersistentVolume":
             volume = self.volumes.get("", key)
-            return volume is not None and (
-                volume.node_name == node or self.needed("PersistentVolumeClaim", volume.claim, node)
-            )
+            if volume is None:
+                return False
+            is_stored_here = volume.node_name == node or volume.hand_made_on in self._hosts(node)
+            return is_stored_here or self.needed("PersistentVolumeClaim", volume.claim, node)
         if kind in OF_ONE_NODE:
             document = self._caches[kind].get("", key)
             return document is not None and document.node_name == node
@@ -433,6 +445,8 @@ class Feeds:
         for volume in (old, new):
             if volume is not None:
                 nodes |= {volume.node_name, *self._nodes_using(volume)}
+                if volume.hand_made_on:
+                    nodes.update(node for node in self._feeds if volume.hand_made_on in self._hosts(node))
         secrets = {key for volume in (old, new) if volume is not None for key in volume.secrets}
         marks = [("Secret", key) for key in secrets]
         self._mark(nodes, [*marks, ("PersistentVolume", (new or old).name)])  # type: ignore[union-attr]

@@ -31,6 +31,7 @@ class Origin(msgspec.Struct, frozen=True):
     cluster: str  # the id of the cluster that wrote it
     revision: int  # the state's revision in that cluster
     how: str  # "snapshot" or "recovery"
+    is_new: bool = False  # until a leader has held the claims (`control.member.volumecopies`)
 
 
 def rebase(chunks: Iterable[bytes], cluster: str, how: str) -> Iterator[bytes]:
@@ -48,7 +49,7 @@ def rebase(chunks: Iterable[bytes], cluster: str, how: str) -> Iterator[bytes]:
         elif key != ORIGIN and not key.startswith(MEMBERS):
             live_records[key] = record
     revision = header.revision + REVISION_GAP
-    value = msgspec.json.encode(Origin(cluster, header.revision, how))
+    value = msgspec.json.encode(Origin(cluster, header.revision, how, is_new=True))
     origin = (ORIGIN, value, revision, revision, False, ACTOR, header.revision, header.time)
     fresh = snapshot.Header(revision, revision - 1, header.time, len(live_records), 1)
     return snapshot.write(fresh, (*live_records.values(), origin))

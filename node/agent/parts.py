@@ -57,6 +57,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
 from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
+from node.volumes import handmade
 from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
@@ -163,7 +164,14 @@ class Parts:
         self.room = Room(self.signals.disk_thresholds, assignments.objects["TrashedVolume"], notes, self.clock)
         self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir, self.room.keep_free)
         self.local_volumes = ProvisionedVolumes(
-            assignments.volumes, notes, self.status_changed, in_thread, self.sleep, copy_failed, self.room
+            assignments.volumes,
+            assignments.pods,
+            notes,
+            self.status_changed,
+            in_thread,
+            self.sleep,
+            copy_failed,
+            self.room,
         )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
@@ -250,6 +258,7 @@ class Parts:
         self.trash = Trash(
             self.assignments.objects["TrashedVolume"],
             self.assignments.volumes,
+            self.assignments.pods,
             self.assignments.objects["Namespace"],
             self.volumes.notes,
             self.room,
@@ -333,6 +342,7 @@ class Parts:
             proxy=data_plane.envoy.metrics,
             room=self.room.of_disk,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
+            hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values())),
             unreadable=partial(unreadable_directories, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)

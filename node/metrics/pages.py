@@ -65,6 +65,7 @@ class PageSources:
         stored: the local volumes on the node's disks, given more directories to search. It may wait for a disk.
         room: what a backup's repository must leave free on the disk with an ID. It may wait for a disk.
         unreadable: by directory, why `stored` cannot search it.
+        hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
     """
 
     node: str
@@ -79,6 +80,7 @@ class PageSources:
     storage: Callable[[], Awaitable[bytes]] = _empty_page
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
+    hand_made: Callable[[], Sequence[str]] = tuple
 
 
 class Pages:
@@ -113,9 +115,11 @@ class Pages:
                 try:
                     volumes = await in_thread(sources.stored, parents)
                     unreadable = await in_thread(sources.unreadable, parents)
+                    hand_made = await in_thread(sources.hand_made)
                 except OSError as error:
                     return Response(503, PLAIN, f"{error}\n".encode())
-                return Response(200, JSON, msgspec.json.encode({"volumes": volumes, "unreadable": unreadable}))
+                disks = {"volumes": volumes, "unreadable": unreadable, "handMade": hand_made}
+                return Response(200, JSON, msgspec.json.encode(disks))
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
                 return Response(200, JSON, msgspec.json.encode(room))

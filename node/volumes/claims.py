@@ -14,9 +14,10 @@ from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.provisioned import KeepFree
 from steersman.types.core import Pod, Volume
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import UseClaim
 from steersman_common.intree import DRIVERS
 from steersman_common.references import claim_name, claim_names
-from steersman_common.volumedata import SWAPPING, swapping_message
 
 Plugins = Mapping[str, VolumePlugin]  # by source
 
@@ -93,12 +94,12 @@ def mode_mismatch(name: str, *, is_block: bool) -> str:
     return f"volume {name} has volumeMode {mode}, but is specified in {field}"
 
 
-def check_not_swapping(pod: Pod, surroundings: Surroundings) -> None:
-    """Raise ConfigError if a restore is overwriting any of a pod's claims."""
+def check_usable(pod: Pod, surroundings: Surroundings) -> None:
+    """Raise ConfigError if the gate keeps new pods from any of a pod's claims."""
     for name in claim_names(pod):
         claim = surroundings.claims.get(f"{pod.namespace}/{name}")
-        if claim is not None and (backup := claim.metadata.annotations.get(SWAPPING)):
-            raise ConfigError(swapping_message(pod.namespace, name, backup))
+        if claim is not None and (refusal := decide(UseClaim(claim))):
+            raise ConfigError(refusal)
 
 
 def volume_of(pod: Pod, volume: Volume, surroundings: Surroundings) -> PersistentVolume:

@@ -406,12 +406,3 @@ def grow(image: Path, size: int, mount_point: Path | None) -> None:
             run("resize2fs", device)
     except OSError as error:
         raise GrowthError(str(error)) from None
-
-
-def remove(image: Path, mount_point: Path) -> None:
-    """Delete an image and the directory where it was mounted. Raises OSError."""
-    kernel.unmount(mount_point)
-    detach(image)
-    image.unlink()
-    with suppress(FileNotFoundError):
-        mount_point.rmdir()

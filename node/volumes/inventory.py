@@ -20,7 +20,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
-from steersman_common.localvolumes import DEFAULT_PARENT, LOSS_ACCEPTED, SIZE
+from steersman_common.localvolumes import DEFAULT_PARENT, DIRECTORY, IMAGE, LOSS_ACCEPTED, SIZE
 from steersman_common.volumedata import data_id
 
 log = logging.getLogger(__name__)
@@ -55,6 +55,19 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
                 parents.write(f"{path.parent}\n")
     except OSError as error:
         log.debug("cannot write the metadata of volume %s, will retry: %s", volume.name, error)
+
+
+def is_volume_name(name: str) -> bool:
+    """Whether a provisioned volume's directory can have this name."""
+    return bool(VOLUME_NAME.fullmatch(name)) and not name.endswith(".img")
+
+
+def record_user(path: Path, uid: str) -> None:
+    """Name a hand-made volume or a pod as the last user of some data, whose lineage is then unknown. Raises OSError."""
+    recorded = provisioned.read_description(path) or _inferred(path)
+    if recorded.get("uid") != uid:
+        recorded.pop("lineage", None)
+        write_atomically(provisioned.description_of(path), msgspec.json.encode(recorded | {"uid": uid}), durable=True)
 
 
 def _known_parents(notes: Path) -> list[str]:
@@ -94,7 +107,10 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Containe
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted
             volume = {**(provisioned.read_description(path) or _inferred(path)), "path": str(path)}
-            if not staging.image_at(path).exists() and not any(path.iterdir()):
+            has_image = staging.image_at(path).exists()
+            volume["layout"] = IMAGE if has_image else DIRECTORY
+            volume["inode"] = (staging.image_at(path) if has_image else path).stat().st_ino
+            if not has_image and not any(path.iterdir()):
                 volume["empty"] = True
             volumes.append(volume)
     return [volume | {"trashed": True} if volume["path"] in trashed else volume for volume in volumes]

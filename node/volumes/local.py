@@ -6,9 +6,8 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.volumes import disks, lineage, provisioned
+from node.volumes import disks, erasure, handmade, lineage, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
@@ -43,6 +42,7 @@ class LocalPlugin(VolumePlugin):
             lineage.before_write(use.volume)
         else:
             path = Path(use.source["path"])
+            handmade.before_mount(path, use.volume.uid, use.surroundings)
         if not path.exists():
             raise ConfigError(f'path "{path}" does not exist')
         if not is_local(use.volume) and path.is_dir():
@@ -57,7 +57,7 @@ class LocalPlugin(VolumePlugin):
             return path
         if path.is_block_device():
             path = self._mounts.mount(
-                use, _file_system(path, use.source.get("fsType") or "ext4"), str(path), use.mount_options
+                use, erasure.file_system_of(path, use.source.get("fsType") or "ext4"), str(path), use.mount_options
             )
         elif use.mount_options:
             path = self._mounts.mount(use, "bind", str(path), use.mount_options)
@@ -97,15 +97,3 @@ class LocalPlugin(VolumePlugin):
         if use.is_block or use.volume is None:
             return None
         return provisioned.measure(use.volume, place) if is_local(use.volume) else of_file_system(place)
-
-
-def _file_system(device: Path, fs_type: str) -> str:
-    """Return a device's file system; an empty device is formatted with the requested one. Raises ConfigError, OSError."""
-    tags = ("--match-tag", "TYPE", "--match-tag", "PTTYPE")
-    output = run("blkid", "--probe", "--output", "export", *tags, str(device), success_codes=(0, 2))
-    probed = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
-    if "TYPE" not in probed:
-        if probed.keys() - {"DEVNAME"}:
-            raise ConfigError(f"{device} contains a partition table, not a file system: use the path of a partition")
-        run(f"mkfs.{fs_type}", str(device))
-    return probed.get("TYPE", fs_type)

@@ -7,8 +7,8 @@ A directory's size limit is enforced by project quotas or, without them, by a lo
 possible, or the directory predates disk images, its usage is only monitored (`VolumeUsage.enforced`).
 
 A volume is created for its first pod. A clone (`clones`) is created as soon as the node learns of it. A volume is
-deleted only when the control plane requests it, immediately or after its time in the `trash`. It is not deleted when a
-pod or the agent stops, or when the control plane stops sending the volume.
+deleted (`erasure`) only when the control plane requests it, immediately or after its time in the `trash`. It is not
+deleted when a pod or the agent stops, or when the control plane stops sending the volume.
 
 The existence of data is recorded twice: in the agent's notes, and in an annotation of the PersistentVolume, which
 outlives this host (`health`). If either record exists but the data is missing, no pod may start with an empty volume
@@ -24,7 +24,7 @@ import logging
 import shutil
 import sys
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -41,6 +41,8 @@ from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman._files import sync_directory, write_atomically
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import Mount
 from steersman_common.localvolumes import (
     ACTUAL_CAPACITY,
     ADOPTED,
@@ -48,15 +50,11 @@ from steersman_common.localvolumes import (
     IMAGE,
     LAYOUT,
     LOSS_ACCEPTED,
-    MOVING_TO,
     PROTECTION,
     RESERVED,
     SIZE,
     WATCHED,
     is_local,
-    missing_message,
-    moving_message,
-    node_of,
 )
 from steersman_common.trash import RESTORED_FROM
 
@@ -170,11 +168,9 @@ def prepare(volume: PersistentVolume, notes: Path, keep_free: KeepFree = keep_al
     """
     with volume_lock(volume):
         path, image = path_of(volume), image_of(volume)
-        if MOVING_TO in volume.metadata.annotations:
-            raise ConfigError(moving_message(volume))
-        check_disk(volume, notes)
-        if is_missing(volume, notes):
-            raise ConfigError(missing_message(volume, path))
+        problem = disk_problem(volume, notes)
+        if refusal := decide(Mount(volume, path, problem, is_missing=not problem and is_missing(volume, notes))):
+            raise ConfigError(refusal)
         if not has_data(volume, notes):
             if path.exists():  # the mount point of a lost image
                 kernel.unmount(path)
@@ -364,38 +360,3 @@ def measure(volume: PersistentVolume, mount_point: Path) -> VolumeUsage:
 def to_delete(volume: PersistentVolume) -> bool:
     """Whether a provisioned volume is being deleted and is no longer protected by a claim."""
     return is_local(volume) and volume.deleting and PROTECTION not in volume.metadata.finalizers
-
-
-def owns_path(volume: PersistentVolume) -> bool:
-    """Return whether the path was provisioned for this volume, or adopted by it. Other paths are never deleted."""
-    return path_of(volume).name == volume.metadata.annotations.get(ADOPTED, volume.name)
-
-
-def others_at_path(volume: PersistentVolume, volumes: Iterable[PersistentVolume]) -> list[PersistentVolume]:
-    """Return the other volumes that have this volume's path. An adopted copy keeps the path of its original."""
-    return [
-        other
-        for other in volumes
-        if other.name != volume.name and is_local(other) and path_of(other) == path_of(volume)
-    ]
-
-
-def delete(volume: PersistentVolume, notes: Path, volumes: Iterable[PersistentVolume] = ()) -> None:
-    """Delete a volume's layout record, and its data if the reclaim policy is Delete. Raises ConfigError, OSError.
-
-    The data stays if another of this node's `volumes` has it too.
-    """
-    path = path_of(volume)
-    with volume_lock(volume):  # a clone may be reading the volume
-        erases = volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume)
-        if erases or shared.is_shared(volume):
-            check_disk(volume, notes)
-        (notes / volume.name).unlink(missing_ok=True)
-        if any(node_of(other) == node_of(volume) and not to_delete(other) for other in others_at_path(volume, volumes)):
-            log.warning(
-                "the data of volume %s is not deleted, because another volume has the path %s", volume.name, path
-            )
-        elif erases:
-            staging.remove(path)
-            description_of(path).unlink(missing_ok=True)
-            log.info("deleted the data of volume %s", volume.name)

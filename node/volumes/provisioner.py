@@ -12,9 +12,10 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import clones, freezing, staging
-from node.volumes.provisioned import RETRY_S, delete, path_of, to_delete
+from node.volumes import clones, erasure, freezing, pathusers, staging
+from node.volumes.provisioned import RETRY_S, path_of, to_delete
 from node.volumes.room import NoRoomError, Room
+from steersman.types.core import Pod
 from steersman_common.localvolumes import is_local, name_on_node
 from steersman_common.room import Space
 
@@ -41,6 +42,7 @@ class ProvisionedVolumes:
     def __init__(
         self,
         volumes: Mapping[str, PersistentVolume],
+        pods: Mapping[str, Pod],
         notes: Path,
         changed: Callable[[], None],
         in_thread: InThread,
@@ -49,6 +51,7 @@ class ProvisionedVolumes:
         room: Room,
     ) -> None:
         self._volumes = volumes
+        self._pods = pods
         self._notes = notes
         self._changed = changed
         self._in_thread = in_thread
@@ -135,8 +138,9 @@ class ProvisionedVolumes:
                 for candidate in self._volumes.values()
                 if to_delete(candidate) and candidate.uid not in skipped
             ]:
+                users = pathusers.beside_deleted(volume, self._volumes.values(), self._pods.values())
                 try:
-                    await self._in_thread(delete, volume, self._notes, list(self._volumes.values()))
+                    await self._in_thread(erasure.delete_volume, volume, self._notes, users)
                 except (ConfigError, OSError) as error:
                     log.warning("cannot delete volume %s, will retry: %s", volume.name, error)
                     self._requested.set()

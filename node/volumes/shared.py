@@ -14,6 +14,8 @@ from pathlib import Path
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.staging import image_at
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import Mount
 from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, missing_message, node_of, shared_image_message
 
 
@@ -54,8 +56,9 @@ def prepare(volume: PersistentVolume, path: Path) -> Path:
     """Return a volume's directory. The first node that needs it creates it. Raises ConfigError, OSError."""
     check(path)
     annotations = volume.metadata.annotations
-    if LAYOUT in annotations and LOSS_ACCEPTED not in annotations and not exists(path):
-        raise ConfigError(missing_message(volume, path))
+    is_missing = LAYOUT in annotations and LOSS_ACCEPTED not in annotations and not exists(path)
+    if refusal := decide(Mount(volume, path, "", is_missing)):
+        raise ConfigError(refusal)
     try:
         path.mkdir()
     except FileExistsError:

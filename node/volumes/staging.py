@@ -12,9 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.volumes import diskimage, disks, quota
+from node.volumes import deletion, disks
 from node.volumes.locks import KeyedLocks
 from steersman._files import write_atomically
 
@@ -48,14 +47,10 @@ def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
 
 
 def remove(path: Path) -> None:
-    """Delete the volume at a path, be it a disk image or a directory. Raises OSError."""
-    if image_at(path).exists():
-        diskimage.remove(image_at(path), path)
-    elif path.exists():
-        project = quota.project_of(path)
-        run("rm", "--recursive", "--force", "--one-file-system", str(path))  # shutil fails on very deep directories
-        if project and project != quota.project_of(path.parent):
-            quota.release(path.parent, project)
+    """Delete a temporary volume. Its name starts with a dot, as no real volume's does. Raises OSError."""
+    if not path.name.startswith("."):
+        raise OSError(f"{path} is not a temporary volume")
+    deletion.remove(path, image_at(path))
 
 
 def sweep(notes: Path, in_directory: Callable[[Path], bool] = lambda _: True) -> bool:

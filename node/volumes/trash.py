@@ -22,12 +22,14 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, provisioned, replaced, staging, trashfiles, trashshares
+from node.volumes import diskimage, disks, erasure, pathusers, provisioned, replaced, staging, trashfiles, trashshares
 from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
 from steersman.clock import Clock
-from steersman.types import Namespace
+from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
+from steersman_common.gate import decide
+from steersman_common.gate.erasing import Erase, PathUser
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
@@ -59,6 +61,7 @@ class Trash:
         self,
         trash: Mapping[str, TrashedVolume],
         volumes: Mapping[str, PersistentVolume],
+        pods: Mapping[str, Pod],
         namespaces: Mapping[str, Namespace],
         notes: Path,
         room: Room,
@@ -70,6 +73,7 @@ class Trash:
     ) -> None:
         self._trash = trash
         self._volumes = volumes
+        self._pods = pods
         self._namespaces = namespaces
         self._notes = notes
         self._room = room
@@ -142,16 +146,27 @@ class Trash:
                         self._replaced_at = None
             await self._sleep(TICK_S)
 
+    def _users(self) -> list[PathUser]:
+        volumes = self._volumes.values()
+        return [*pathusers.provisioned(volumes), *pathusers.of_users(volumes, self._pods.values())]
+
     def _unused(self) -> list[TrashedVolume]:
-        """The volumes that nobody is restoring or using, oldest first."""
+        """The volumes to work on, oldest first.
+
+        Data that a user has taken over stays mounted, and is not erased to free space. When it expires, it leaves the
+        trash without being erased.
+        """
         if not self._trash:
             return []
-        sources = (volume.spec.get("local") or volume.spec.get("hostPath") for volume in self._volumes.values())
-        used = {source["path"].rstrip("/") for source in sources if source}
-        return sorted(
-            (trashed for trashed in self._trash.values() if trashed.state != RESTORING and trashed.path not in used),
-            key=lambda trashed: (trashed.metadata.creation_timestamp, trashed.metadata.revision),
-        )
+        restored = {user.path for user in pathusers.provisioned(self._volumes.values())}
+        takers = pathusers.of_users(self._volumes.values(), self._pods.values())
+        unused = []
+        for trashed in self._trash.values():
+            if trashed.state == RESTORING or trashed.path in restored:
+                continue
+            if trashed.state == ERASING or not decide(Erase(trashed.path, takers)):
+                unused.append(trashed)
+        return sorted(unused, key=lambda trashed: trashed.deletion_order)
 
     async def _synchronize(self, volumes: Sequence[TrashedVolume]) -> None:
         by_device: dict[int, list[TrashedVolume]] = defaultdict(list)
@@ -178,13 +193,13 @@ class Trash:
             return
         try:
             if trashed.state == ERASING and not progress.is_erased:
-                if problem := await self._in_thread(trashfiles.erase, trashed, self._notes):
+                if problem := await self._in_thread(erasure.erase_trashed, trashed, self._notes, self._users()):
                     self._warn(trashed, "TrashNotErased", f"left the trash, but nothing was erased: {problem}")
                 progress.is_erased = progress.is_empty = True
                 self._freed_at[progress.device] = self._clock.monotonic()
             elif needs_space:
-                if not await self._in_thread(trashfiles.erase_unconfirmed, trashed):
-                    self._record_failure(trashed, "the control plane has not confirmed its erasure")
+                if refusal := await self._in_thread(erasure.erase_unconfirmed, trashed, self._users()):
+                    self._record_failure(trashed, refusal)
                     return
                 progress.is_empty = True
                 self._freed_at[progress.device] = self._clock.monotonic()

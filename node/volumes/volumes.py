@@ -22,7 +22,7 @@ from pathlib import Path
 from node.host import mounts as kernel
 from node.podspec.environment import ConfigError, Surroundings, sub_path
 from node.runtime.interface import Device, Mount
-from node.volumes import claims, hostpath, kubeletpaths
+from node.volumes import claims, handmade, hostpath, kubeletpaths
 from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
@@ -98,6 +98,7 @@ class Volumes:
 
     def _set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         if volume.host_path is not None:
+            handmade.before_mount(Path(volume.host_path.path), pod.uid, surroundings)
             hostpath.check(volume.host_path)
             return
         if claims.is_served(volume):

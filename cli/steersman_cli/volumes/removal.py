@@ -2,26 +2,12 @@
 
 from __future__ import annotations
 
-from steersman.document import annotations_of
-from steersman_common.localvolumes import LAYOUT
+from steersman_common.gate import decide
+from steersman_common.gate.erasing import RemoveNode
 from steersman_common.shell import shell_command
-from steersman_common.trash import ERASING
 from steersman_common.volumecopies import UNCLAIMED, advice_for
-from steersman_common.volumelisting import MISSING, Listing, Presence, Volume
-
-
-def at_risk(node: str, listing: Listing) -> list[Volume]:
-    """Return the volumes whose data is, or may be, on a node's disks. A Missing volume's disk may only be unmounted."""
-    return [
-        *(volume for volume in listing.volumes if not volume.is_being_deleted),
-        *(volume for volume in listing.trash if volume.status != ERASING and not _was_never_used(volume)),
-        *(volume for volume in listing.elsewhere if node in volume.seen_on and volume.presence != Presence.PRESENT),
-    ]
-
-
-def _was_never_used(volume: Volume) -> bool:
-    assert volume.trashed is not None
-    return volume.presence == Presence.ABSENT and LAYOUT not in annotations_of(volume.trashed.spec.volume)
+from steersman_common.volumedata import is_provisioned
+from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
 
 
 def refusal(node: str, listing: Listing, override: str, *, host_has_no_volumes: bool = False) -> str:
@@ -30,10 +16,10 @@ def refusal(node: str, listing: Listing, override: str, *, host_has_no_volumes: 
     `override` is the flag that deletes the data anyway. If it is empty, the message describes what a removal would do.
     `host_has_no_volumes` means that the caller has searched the host itself, so its agent need not answer.
     """
-    volumes = at_risk(node, listing)
-    gap = (listing.unreadable if host_has_no_volumes else listing.gaps).get(node)
-    if not volumes and not gap:
+    request = RemoveNode(node, listing, host_has_no_volumes)
+    if not decide(request):
         return ""
+    volumes, gap = request.at_risk, request.gap
     subject = f"{node} was not removed, because that" if override else f"Removing {node}"
     if volumes:
         lines = [f"{subject} would delete the data of these volumes:", *map(_row, volumes)]
@@ -60,6 +46,8 @@ def _advice(node: str, listing: Listing, volumes: list[Volume]) -> list[str]:
     for volume in volumes:
         if volume.status == MISSING or (volume.trashed and volume.presence == Presence.ABSENT):
             lines.append(f"{node} does not find the data of {volume.name}. If its disk is not mounted, mount it.")
+        elif not volume.trashed and volume.status != ORPHANED and not is_provisioned(volume.document):
+            lines.append(f"{volume.name} is hand-made, so copy {volume.path} from {node} yourself.")
         elif volume.trashed or volume.status in UNCLAIMED:
             lines.append(f"{advice_for(listing, volume)}.")
     drain = shell_command("steer drain {} --ignore-daemonsets", node)

@@ -12,6 +12,11 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from steersman.document import annotations_of
+from steersman_common.localvolumes import LAYOUT
+from steersman_common.trash import ERASING
+from steersman_common.volumelisting import Listing, Presence, Volume
+
 
 class PathUser(NamedTuple):
     """A volume or a pod that refers to a path of a node. `name` is for messages, such as "the volume rescued"."""
@@ -90,14 +95,52 @@ class Overwrite:
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """Create a file system on a hand-made volume's device. `signatures` are the tags that blkid has found on it."""
+    """Create a file system on a device that has none. `signatures` are the other tags that blkid has found on it."""
 
     device: str
     signatures: Collection[str]
 
     def refusal(self) -> str:
-        if "TYPE" in self.signatures:
-            return f"{self.device} already has a file system"
         if self.signatures:
             return f"{self.device} contains a partition table, not a file system: use the path of a partition"
         return ""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveNode:
+    """Delete a node with its disks. Only a node that has searched all its disks can be known to have no data.
+
+    Attributes:
+        listing: that of the node.
+        host_has_no_volumes: whether the caller has searched the host itself, so that its agent need not answer.
+    """
+
+    node: str
+    listing: Listing
+    host_has_no_volumes: bool = False
+
+    @property
+    def at_risk(self) -> list[Volume]:
+        """The volumes whose data is, or may be, on the node's disks. A Missing volume's disk may only be unmounted."""
+        listing = self.listing
+        volumes = [volume for volume in listing.volumes if not volume.is_being_deleted]
+        volumes += [volume for volume in listing.trash if volume.status != ERASING and not _was_never_used(volume)]
+        for volume in listing.elsewhere:
+            if self.node in volume.seen_on and volume.presence != Presence.PRESENT:
+                volumes.append(volume)
+        return volumes
+
+    @property
+    def gap(self) -> str:
+        """Why the node may have data that is not listed."""
+        return (self.listing.unreadable if self.host_has_no_volumes else self.listing.gaps).get(self.node, "")
+
+    def refusal(self) -> str:
+        if volumes := self.at_risk:
+            return f"it has the data of {', '.join(volume.name for volume in volumes)}"
+        return self.gap
+
+
+def _was_never_used(volume: Volume) -> bool:
+    assert volume.trashed is not None
+    return volume.presence == Presence.ABSENT and LAYOUT not in annotations_of(volume.trashed.spec.volume)

@@ -16,7 +16,8 @@ from steersman_common import volumebuilder
 from steersman_common.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
-WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, *local.PROBLEMS)  # conditions that also get an event
+# The conditions that also get an event.
+WARNINGS: Final = (local.RESIZE_ERROR, local.CLASS_MISMATCH, local.OTHER_COPY_FOUND, *local.PROBLEMS)
 OWN_CONDITIONS: Final = (RESIZE_PENDING, local.DATA_UNCONFIRMED, *WARNINGS)
 
 
@@ -33,6 +34,8 @@ def sync_status(
     # Without a report, assume the requested size, because a volume is created at its full size.
     actual = volume.metadata.annotations.get(local.ACTUAL_CAPACITY, requested)
     messages = _problems(volume, node)
+    if other_copy := volume.metadata.annotations.get(local.OTHER_COPY):
+        messages[local.OTHER_COPY_FOUND] = other_copy
     if mismatch := volumebuilder.mismatch(volume.to_dict(), storage_class.to_dict() if storage_class else None):
         messages[local.CLASS_MISMATCH] = mismatch
     if volume.metadata.annotations.get(local.PROBLEM_REASON) == local.RESIZE_FAILED:

@@ -55,6 +55,7 @@ TRANSIENT: Final = (
     local.COPY_OF,
     local.MOVING_TO,
     local.LOSS_ACCEPTED,
+    local.OTHER_COPY,
     local.PROBLEM,
     local.PROBLEM_MESSAGE,
     local.PROBLEM_REASON,

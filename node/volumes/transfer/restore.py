@@ -7,6 +7,7 @@ other, so it gets this node's kind of size limit whatever kind it had before. Th
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,6 +22,8 @@ from node.volumes import diskimage, disks, inventory, provisioned, replaced, sha
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, NoRoomError, Room
 from steersman._files import sync_directory
+from steersman_common.gate import decide
+from steersman_common.gate.erasing import Overwrite
 from steersman_common.localvolumes import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
 from steersman_common.volumearchives import BLOCK_FILE
 
@@ -71,7 +74,7 @@ class Target:
 
 
 class Restore:
-    """The restore of one volume. `check_unused` raises ConfigError if a pod uses the volume.
+    """The restore of one volume. `request` returns the current facts for the gate.
 
     `is_assigned` says whether the PersistentVolume is on this node already. `replaced` is the old data's new name.
     """
@@ -80,7 +83,7 @@ class Restore:
         self,
         volume: PersistentVolume,
         notes: Path,
-        check_unused: Callable[[], None],
+        request: Callable[[], Overwrite],
         *,
         overwrite: bool,
         is_assigned: bool,
@@ -88,7 +91,7 @@ class Restore:
         self._volume = volume
         self._path = provisioned.path_of(volume)
         self._notes = notes
-        self._check_unused = check_unused
+        self._request = request
         self._overwrite = overwrite
         self._is_assigned = is_assigned
         self.replaced = ""
@@ -107,10 +110,13 @@ class Restore:
             shared.check(self._path)
         else:
             disks.check(self._path.parent, self._notes)
-        if self._has_data():
-            if not self._overwrite:
-                raise DataExistsError(f"{self._path} already has data")
-            self._check_unused()
+        request, has_data = self._request(), self._has_data()
+        if not (has_data and self._overwrite):  # pods lose nothing, and may be waiting for this data
+            request = dataclasses.replace(request, pods=())
+        if refusal := decide(request):
+            raise ConfigError(refusal)
+        if has_data and not self._overwrite:
+            raise DataExistsError(f"{self._path} already has data")
 
     @contextmanager
     def directory(self, room: Room, *, keeps_old_data: bool) -> Iterator[Target]:

@@ -22,7 +22,7 @@ from node.podspec.environment import ConfigError
 from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, inventory, lineage, provisioned
+from node.volumes import archives, inventory, lineage, pathusers, provisioned
 from node.volumes.copies import Check
 from node.volumes.room import Room
 from node.volumes.transfer import export
@@ -30,6 +30,7 @@ from node.volumes.transfer.restore import DataExistsError, Restore, Target
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.lineage import Lineage
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_names
@@ -39,7 +40,6 @@ Frame = pb.StreamFrame
 
 POLL_S: Final = 0.2  # how soon a waiting thread notices that its stream broke
 BUSY_WAIT_S: Final = 30.0  # how long to wait for a volume's previous transfer to clean up
-ELSEWHERE: Final = "choose another node, or restore a backup into a new claim with --into"
 
 
 class Peer(Protocol):
@@ -151,10 +151,6 @@ class VolumeStreams:
             if pod.namespace == claim.get("namespace") and claim.get("name") in claim_names(pod) and not pod.finished
         ]
 
-    def _check_unused(self, volume: PersistentVolume) -> None:
-        if pods := self._pods_using(volume):
-            raise ConfigError(f"the pod {pods[0].key} uses the volume: stop the pod first")
-
     def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
         with provisioned.volume_lock(volume):
             in_use = start.mode == start.EXPORT and bool(self._pods_using(volume))
@@ -184,23 +180,23 @@ class VolumeStreams:
                         peer.send(Frame(stdout=chunk), sources.check)
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
-    def _check_owner(self, volume: PersistentVolume) -> None:
-        """Raise ConfigError if another volume has this volume's path here."""
-        path, assigned = provisioned.path_of(volume), dict(self._assignments.volumes)
-        if others := provisioned.others_at_path(volume, assigned.values()):
-            raise ConfigError(f"{path} has the data of the volume {others[0].name}: {ELSEWHERE}")
+    def _overwrite_request(self, volume: PersistentVolume) -> Overwrite:
+        """Collect the current facts for the gate. Raises ConfigError if another command has created the volume."""
+        assigned = dict(self._assignments.volumes)
         if volume.name in assigned and not volume.uid:
             raise ConfigError(f"another command has created the volume {volume.name} meanwhile: repeat the command")
-        if volume.name not in assigned and str(path) in self._trash.paths():
-            raise ConfigError(f"{path} has the data of a volume in the trash: {ELSEWHERE}")
+        users = pathusers.provisioned(other for other in assigned.values() if other.name != volume.name)
+        if volume.name not in assigned:
+            users += pathusers.of_users(assigned.values(), list(self._assignments.pods.values()))
+            users += [PathUser("a volume in the trash", path) for path in self._trash.paths()]
+        return Overwrite(str(provisioned.path_of(volume)), users, [pod.key for pod in self._pods_using(volume)])
 
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
         overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold
-        self._check_owner(volume)
         keeps_old_data = bool(start.spare_bytes) or not hold  # clients before 0.5 set neither
         is_assigned = volume.name in self._assignments.volumes
         restore = Restore(
-            volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite, is_assigned=is_assigned
+            volume, self._notes, lambda: self._overwrite_request(volume), overwrite=overwrite, is_assigned=is_assigned
         )
         with restore.directory(self._room, keeps_old_data=keeps_old_data) as target:
             peer.send(Frame(volumes_ready=pb.VolumesReady(holds=hold)))
@@ -210,7 +206,6 @@ class VolumeStreams:
                 peer.send(Frame(volumes_ready=pb.VolumesReady()))
                 if not peer.receive(target.allowance.check).HasField("volume_end"):
                     raise ConfigError("the import was cancelled, so the volume was not changed")
-            self._check_owner(volume)
             try:
                 with provisioned.volume_lock(volume):  # no pod may write before the lineage is recorded
                     layout = restore.commit(sealed)

@@ -15,7 +15,7 @@ import pytest
 from node.host import mounts
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, health, provisioned, staging
+from node.volumes import disks, erasure, health, staging
 from steersman_common import localvolumes as local
 from steersman_common import mountpoints
 from tests.integration.volumes.conftest import Disk
@@ -81,8 +81,8 @@ def test_an_accepted_loss_starts_no_empty_volume(host: RemovableDisk) -> None:
 
 def test_a_deletion_waits_for_the_disk(host: RemovableDisk) -> None:
     with host.unmounted(), pytest.raises(ConfigError, match=NOT_MOUNTED):
-        provisioned.delete(host.volume, host.notes)
-    provisioned.delete(host.volume, host.notes)
+        erasure.delete_volume(host.volume, host.notes, [])
+    erasure.delete_volume(host.volume, host.notes, [])
     assert not host.rows.exists()
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from node.host import mounts
 from node.host.commands import run
-from node.volumes import provisioned
+from node.volumes import erasure
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumeUse
 from tests.integration.volumes.conftest import MIB, Disk
@@ -68,7 +68,7 @@ def test_a_copy_has_a_quota_of_its_own_and_outlives_the_original(disk: Disk) -> 
     assert 30 <= fits(copy / "rows") <= 32
     assert 14 <= fits(place / "rows") <= 16
 
-    provisioned.delete(use.volume, disk.notes)
+    erasure.delete_volume(use.volume, disk.notes, [])
     assert not place.exists()
     assert (copy / "row").read_text() == "kept"
 

@@ -14,7 +14,7 @@ import pytest
 
 from node.host.commands import run
 from node.podspec.environment import ConfigError, Surroundings
-from node.volumes import diskimage, health, inventory, provisioned, shared
+from node.volumes import deletion, diskimage, health, inventory, provisioned, shared
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
@@ -148,7 +148,7 @@ def test_an_old_error_count_does_not_make_a_volume_fail(disk: Disk) -> None:
     try:
         assert not diskimage.has_failed(image)
     finally:
-        diskimage.remove(image, place)
+        deletion.remove(place, image)
 
 
 def write_fails(place: Path, open_file: TextIO) -> bool:

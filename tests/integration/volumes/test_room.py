@@ -20,7 +20,7 @@ from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import archives, clones, copies, diskimage, health, provisioned, staging
+from node.volumes import archives, clones, copies, deletion, health, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.room import NoRoomError
 from node.volumes.transfer.streams import VolumeStreams
@@ -256,7 +256,7 @@ async def test_the_error_of_a_clone_names_no_trash_of_other_namespaces(host: Hos
 async def test_a_clone_is_tried_again_only_when_there_is_more_room(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.volumes["clone"], failed = clone_of(host, "directory", 28), Mock()
     monkeypatch.setattr(clones, "create", create := Mock(wraps=clones.create))
-    volumes = ProvisionedVolumes(host.volumes, host.notes, Mock(), in_thread, host.sleep, failed, host.room)
+    volumes = ProvisionedVolumes(host.volumes, {}, host.notes, Mock(), in_thread, host.sleep, failed, host.room)
     volumes.wake()
     copying = asyncio.create_task(volumes.copy())
     await until(lambda: failed.call_count >= 3, "three rounds have passed")
@@ -268,7 +268,7 @@ async def test_a_clone_is_tried_again_only_when_there_is_more_room(host: Host, m
 
 async def test_the_mount_point_of_a_lost_image_is_not_cloned(host: Host) -> None:
     clone, original = clone_of(host, "image", 1), host.volume("original", "image")
-    diskimage.remove(provisioned.image_of(original), host.parent / "original")
+    deletion.remove(host.parent / "original", provisioned.image_of(original))
     (host.parent / "original").mkdir()
     with pytest.raises(ConfigError, match="no longer exists"):
         clones.create(clone, host.notes, host.room, [original])

@@ -14,7 +14,7 @@ import pytest
 from node.host import mounts
 from node.host.commands import run
 from node.podspec.environment import ConfigError
-from node.volumes import diskimage, provisioned
+from node.volumes import diskimage, erasure, provisioned
 from steersman._files import write_atomically
 from steersman_common.localvolumes import SIZE, WATCHED
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
@@ -68,7 +68,7 @@ def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None
     disk.plugin.set_up(use)
 
     assert use.volume is not None
-    provisioned.delete(use.volume, disk.notes)
+    erasure.delete_volume(use.volume, disk.notes, [])
     assert list(place.parent.iterdir()) == []
 
 
@@ -206,7 +206,7 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
         return [image.strip() for image in images if image.startswith(f"{disk.folder}/")]
 
     assert len(attached()) == 2
-    provisioned.delete(use.volume, disk.notes)
+    erasure.delete_volume(use.volume, disk.notes, [])
     wait_until(lambda: attached() == [str(other)], "the device is free")  # whoever looks at it just now holds it
 
 

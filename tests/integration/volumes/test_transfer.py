@@ -313,7 +313,7 @@ async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(h
     host.assignments.volumes["other"] = PersistentVolume.from_dict(
         document | {"metadata": document["metadata"] | {"name": "other"}}
     )
-    assert "data of the volume other" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)
+    assert "the volume other uses" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)
 
 
 @pytest.mark.parametrize("obstacle", ["in the trash", "another command has created", "was cancelled"])

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from node.host import mounts
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import health, provisioned, staging, trashfiles
+from node.volumes import erasure, health, pathusers, provisioned, staging, trashfiles
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
@@ -38,16 +38,16 @@ async def test_restored_data_is_whole_and_safe_from_an_outdated_record(host: Hos
     assert trashfiles.release(trashed, host.notes)
     assert not (host.parent / "pvc-1").is_mount()
     file = host.file_in(restored(trashed))
-    assert not trashfiles.erase_unconfirmed(trashed)
+    assert erasure.erase_unconfirmed(trashed, [])
     health.observe(restored(trashed), host.notes)
-    assert "newer" in trashfiles.erase(trashed, host.notes)
+    assert "newer" in erasure.erase_trashed(trashed, host.notes, [])
     assert file.read_bytes().count(b"x") == 10 * MIB
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
 async def test_erased_data_leaves_no_files_and_never_comes_back_empty(host: Host, layout: str) -> None:
     trashed = host.deleted("pvc-1", layout)
-    assert trashfiles.erase(trashed, host.notes) == ""
+    assert erasure.erase_trashed(trashed, host.notes, []) == ""
     assert list(host.parent.iterdir()) == []
     with pytest.raises(ConfigError, match="is missing"):
         host.file_in(restored(trashed))
@@ -57,13 +57,13 @@ async def test_erasing_waits_for_a_disk_that_is_not_mounted(host: Host) -> None:
     trashed = host.deleted("pvc-1")
     mounts.unmount(host.parent)
     with pytest.raises(ConfigError, match="not mounted"):
-        trashfiles.erase(trashed, host.notes)
+        erasure.erase_trashed(trashed, host.notes, [])
 
 
 async def test_erasing_on_a_replaced_disk_is_reported(host: Host) -> None:
     trashed = host.deleted("pvc-1")
     mounts.mount_tmpfs(host.parent, "size=1m")
-    assert "there is no data" in trashfiles.erase(trashed, host.notes)
+    assert "there is no data" in erasure.erase_trashed(trashed, host.notes, [])
 
 
 @pytest.mark.parametrize(("layout", "connected"), [("directory", True), ("directory", False), ("shared", True)])
@@ -115,7 +115,7 @@ async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkey
     with monkeypatch.context() as patch:
         patch.setattr(staging, "remove", Mock(side_effect=InterruptedError))
         with pytest.raises(InterruptedError):
-            trashfiles.erase_unconfirmed(trashed)
+            erasure.erase_unconfirmed(trashed, [])
     assert provisioned.is_missing(restored(trashed), host.notes)
     host.trashed["pvc-1"] = trashed
     await until(lambda: not host.trashed, "the record is gone")
@@ -145,7 +145,8 @@ async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: H
 async def test_data_that_two_volumes_have_is_erased_only_with_the_last(host: Host) -> None:
     volume = host.volume("pvc-1", "directory")
     host.file_in(volume).write_text("rows")
-    provisioned.delete(volume, host.notes, [volume, replace(volume, metadata=replace(volume.metadata, name="other"))])
+    other = replace(volume, metadata=replace(volume.metadata, name="other"))
+    erasure.delete_volume(volume, host.notes, pathusers.beside_deleted(volume, [volume, other], []))
     assert host.names() == ["pvc-1"]
-    provisioned.delete(volume, host.notes, [volume])
+    erasure.delete_volume(volume, host.notes, pathusers.beside_deleted(volume, [volume], []))
     assert host.names() == []

@@ -38,6 +38,7 @@ class Host:
             self.trashed,
             self.volumes,
             {},
+            {},
             self.notes,
             self.room,
             self.receive,

@@ -1,13 +1,15 @@
 """Which volumes are orphaned or missing, and which keep a node from being removed."""
 
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from steersman_cli.volumes import moving, recovery, removal
+from steersman_cli.volumes import erasure, moving, recovery, removal
 from steersman_common.lineage import Lineage
 from steersman_common.localvolumes import DATA_MISSING, PROBLEM
-from steersman_common.volumelisting import HOSTNAME, Disks, Listing, Presence, Volume, compare, join
+from steersman_common.trash import TrashedVolume
+from steersman_common.volumelisting import HOSTNAME, Disks, Listing, Presence, Volume, compare, from_trash, join
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
 
@@ -141,3 +143,30 @@ def test_a_copy_without_a_description_is_an_orphan_if_the_volumes_own_data_has_o
 def test_the_disk_of_a_missing_volume_in_another_node_is_an_orphan():
     listed = compare([stored("a", node="gone")], NODES, {"n2": [{"path": "/v/a", "uid": "uid-a"}]})
     assert [volume.status for volume in listed] == ["Missing", "Orphaned"]
+
+
+@pytest.mark.parametrize(("hand_made", "refused"), [(["a"], True), ([], False), (None, True)])
+def test_a_node_with_the_data_of_a_host_path_volume_is_not_removed(hand_made, refused):
+    volume = stored("a")
+    volume["spec"]["hostPath"] = volume["spec"].pop("local")
+    del volume["spec"]["nodeAffinity"]
+    listing = join([volume], [], NODES, {"n1": Disks([], {}, hand_made)}).on("n1")
+    assert ("copy /v/a from n1" in removal.refusal("n1", listing, "--flag")) == refused
+
+
+@pytest.mark.parametrize(("own_node", "is_listed"), [(7, False), (8, True), (None, True), ("off", True)])
+def test_a_copy_of_a_trashed_volume_is_listed_unless_it_is_the_same_file(own_node, is_listed):
+    def disks(inode):
+        return Disks([{"path": "/v/a", "uid": "uid-a", "inode": inode}] if inode else [])
+
+    trashed = TrashedVolume.from_dict({"spec": {"node": "n1", "volumeUID": "uid-a", "volume": stored("a")}})
+    answers = {"n1": own_node if own_node == "off" else disks(own_node), "n2": disks(7)}
+    listing = join([], [from_trash(trashed)], NODES, answers).on("n2")
+    assert bool(removal.refusal("n2", listing, "--flag")) == bool(listing.volumes) == is_listed
+
+
+@pytest.mark.parametrize(("node", "refused"), [("n1", True), ("n2", False)])
+def test_data_that_a_hand_made_volume_has_is_not_deleted(node, refused):
+    listing = Listing(compare([stored("pvc-1/pgdata", node)], NODES, {}), {})
+    with pytest.raises(recovery.VolumeError, match="uses /v/pvc-1/pgdata") if refused else nullcontext():
+        erasure.check_unused(listing, Volume("pvc-1", "Orphaned", "n1", "/v/pvc-1"))

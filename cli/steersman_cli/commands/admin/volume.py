@@ -24,7 +24,18 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import BYTES
-from steersman_cli.volumes import hints, moving, placement, recovery, removal, replacement, trash, verification
+from steersman_cli.volumes import (
+    adoption,
+    erasure,
+    hints,
+    moving,
+    placement,
+    recovery,
+    removal,
+    replacement,
+    trash,
+    verification,
+)
 from steersman_cli.volumes.listing import list_trash, list_volumes
 from steersman_common.shell import shell_command
 from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
@@ -77,6 +88,15 @@ def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: 
     return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
 
 
+def _resume_replacement(session: Session, name: str) -> None:
+    """Finish or roll back an interrupted command that was pointing this volume to another node."""
+
+    def is_named(document: Document) -> bool:  # the context's namespace is known only once the session has connected
+        return recovery.is_named(document, [name], session.namespace)
+
+    session.run(lambda client: replacement.resume(client, is_named))
+
+
 @volume.command("list")
 @_node_option
 @format_option
@@ -125,10 +145,13 @@ def _size(context: click.Context, parameter: click.Parameter, text: str) -> str:
 def adopt(session: Session, name: str, claim: str, size: str, node: str, output: str) -> None:
     """Bind an orphaned or released volume to a claim, keeping its data.
 
+    If the claim's own volume is missing or held, and the orphan is a copy of that volume, the claim gets the copy.
+
     \b
     Examples:
       steer volume adopt pvc-3f2a --claim data -n shop
     """
+    _resume_replacement(session, name)
     listing = _listing(session, node)
     selected = _select_from(listing, name, session.namespace, orphans_first=True)
     verification.check_confirmed(listing, selected)
@@ -141,7 +164,11 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
     async def work(client: AsyncClient) -> str:
         owner = selected.document.get("metadata", {}).get("annotations", {}).get(NAMESPACE_UID)
         await trash.target_namespace(client, selected.name, namespace, None if session.explicit_namespace else owner)
-        document = await recovery.adopt(client, selected, namespace, claim, size)
+        if stranded := await adoption.stranded_volume(client, listing, selected, namespace, claim):
+            with transfer_progress() as progress:
+                document = await adoption.take_over(client, stranded, selected, progress)
+        else:
+            document = await recovery.adopt(client, selected, namespace, claim, size)
         await verification.verify(client, namespace, claim, data_id(document))
         return document["metadata"]["name"]
 
@@ -252,10 +279,12 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
     else:
         selected = _select_from(listing, name, session.namespace, orphans_first=True)
     if selected.trashed or selected.status in UNCLAIMED:
+        erasure.check_unused(listing, selected)
         place = f"{selected.path} on {selected.node or 'the shared storage'}"
         print_warnings(filter(None, [copies_of(listing, selected).warning]))
         confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
     session.run(lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
+    session.run(lambda client: erasure.check_erased(client, selected))
     print_outcome(output, {"volume": selected.name, "node": selected.node}, f"volume/{selected.name} deleted")
 
 
@@ -273,11 +302,7 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     Examples:
       steer volume accept-loss data -n shop --to node-2
     """
-
-    def is_named(document: Document) -> bool:  # the context's namespace is known only once the session has connected
-        return recovery.is_named(document, [name], session.namespace)
-
-    session.run(lambda client: replacement.resume(client, is_named))
+    _resume_replacement(session, name)
     listing = _listing(session, "")
     selected = _select_from(listing, name, session.namespace, orphans_first=False)
     print_warnings(hints.other_copies(listing, selected) if selected.status == MISSING else ())

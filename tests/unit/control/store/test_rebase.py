@@ -54,7 +54,7 @@ def test_the_new_cluster_goes_on_from_there_and_can_be_restored_again() -> None:
     assert again.revision == 6 + 2 * REVISION_GAP
     origin = again.get(ORIGIN)
     assert origin is not None
-    assert origin.value == b'{"cluster":"old","revision":%d,"how":"recovery"}' % (6 + REVISION_GAP)
+    assert origin.value == b'{"cluster":"old","revision":%d,"how":"recovery","is_new":true}' % (6 + REVISION_GAP)
     assert sorted(again.keys()) == ["/a", "/c", ORIGIN, "/d"]
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, quota
+from node.volumes import diskimage, erasure, provisioned, quota
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
 from node.volumes.provisioner import ProvisionedVolumes
@@ -63,7 +63,7 @@ def test_the_policy_says_whether_data_goes_with_its_volume(tmp_path: Path, polic
     volume = made_for_a_claim(tmp_path / "pvc-1", policy)
     notes = tmp_path / "notes"
     found = provisioned.prepare(volume, notes)
-    provisioned.delete(volume, notes)
+    erasure.delete_volume(volume, notes, [])
     assert found.exists() == stays
     assert not (notes / volume.name).exists()
 
@@ -81,6 +81,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
 
     made = ProvisionedVolumes(
         volumes,
+        {},
         notes,
         changed.set,
         asyncio.to_thread,
@@ -111,7 +112,7 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
         await asyncio.Event().wait()
 
     made = ProvisionedVolumes(
-        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, Mock()
+        volumes, {}, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, Mock()
     )
     running = asyncio.create_task(made.run())
     made.wake()
@@ -137,7 +138,7 @@ def test_shared_storage_is_neither_used_nor_erased_while_it_is_not_mounted(tmp_p
     with pytest.raises(ConfigError, match="not mounted"):
         HostPathPlugin().set_up(VolumeUse(Mock(), "v", source, volume))
     with pytest.raises(ConfigError, match="not mounted"):
-        provisioned.delete(volume, tmp_path / "notes")
+        erasure.delete_volume(volume, tmp_path / "notes", [])
     assert path.exists()
 
 

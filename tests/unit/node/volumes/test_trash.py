@@ -11,11 +11,12 @@ import pytest
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
+from node.volumes import erasure as erasure_code
 from node.volumes import lineage, provisioned, replaced, staging, trashfiles
 from node.volumes.room import FREEING_S, STALLED_S, Room
 from node.volumes.trash import TICK_S, Trash
 from steersman.clock import ManualClock
-from steersman.types import Namespace
+from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
 from steersman_common.lineage import Lineage
@@ -37,6 +38,7 @@ class Host:
         self.device = self.parent.stat().st_dev
         self.free_mib = self.free_inodes = 500
         self.sizes, self.trashed, self.volumes, self.sent = {}, {}, {}, []
+        self.pods = {}
         self.events, self.clock, self._tick = Mock(), ManualClock(), asyncio.Event()
         monkeypatch.setattr(os, "statvfs", self._statvfs)
         monkeypatch.setattr(mounts, "unmount", lambda _: None)
@@ -46,7 +48,7 @@ class Host:
         room = Room(lambda _: (100 * MIB, 100), self.trashed, self.notes, self.clock)
         namespaces = {"shop": Namespace.from_dict({"metadata": {"uid": "shop-uid"}})}
         parts = (self.notes, room, self.sent.append, self.events, self._in_thread, self.clock, self._sleep)
-        self.trash = Trash(self.trashed, self.volumes, namespaces, *parts)
+        self.trash = Trash(self.trashed, self.volumes, self.pods, namespaces, *parts)
 
     def _statvfs(self, _path):
         freed = sum(size for name, size in self.sizes.items() if name not in self.names())
@@ -146,11 +148,33 @@ async def test_data_that_is_wanted_again_is_not_erased(host, user):
     assert (await host.tick(), host.names()) == ([], ["pvc-1"])
 
 
+@pytest.mark.parametrize("user", ["local", "hostPath", "pod"])
+@pytest.mark.parametrize("part", ["pvc-1", "pvc-1/", "other/../pvc-1/pgdata"])
+async def test_data_that_a_user_has_taken_over_outlasts_a_full_disk_and_its_expiry(host, user, part):
+    source = {"path": f"{host.parent}/{part}"}
+    if user == "pod":
+        host.pods["shop/db"] = Pod.from_dict({"spec": {"volumes": [{"name": "data", "hostPath": source}]}})
+    else:
+        host.volumes["own"] = PersistentVolume.from_dict({"metadata": {"name": "own"}, "spec": {user: source}})
+    host.delete(size=200)
+    host.free_mib = 0
+    assert (await host.tick(), host.names()) == ([], ["pvc-1"])
+    host.record(metadata=ERASING)
+    assert (await host.tick(), host.names()) == ([erasure(erased=True)], ["pvc-1"])
+    assert "nothing was erased" in host.warnings()[0]
+
+
+async def test_a_pod_that_mounts_the_whole_host_does_not_keep_the_trash(host):
+    host.pods["monitoring/exporter"] = Pod.from_dict({"spec": {"volumes": [{"name": "r", "hostPath": {"path": "/"}}]}})
+    host.delete(metadata=ERASING)
+    assert (await host.tick(), host.names()) == ([erasure(erased=True)], [])
+
+
 @pytest.mark.parametrize("namespace", ["shop", "earlier"])
 async def test_a_newer_volumes_data_stays_and_only_the_same_namespace_hears_of_it(host, namespace):
     host.delete(namespace=namespace, metadata=ERASING, uid="newer")
     assert (await host.tick(), host.names()) == ([erasure(erased=True)], ["pvc-1"])
-    message = f"{ABOUT} left the trash, but nothing was erased: a newer PersistentVolume has used its data"
+    message = f"{ABOUT} left the trash, but nothing was erased: a newer PersistentVolume or a pod has used its data"
     assert host.warnings() == [f"TrashNotErased {message}"]
     assert [call.args for call in host.events.about.call_args_list] == [(CLAIM, "TrashNotErased", message)] * (
         namespace == "shop"
@@ -168,7 +192,7 @@ async def test_data_that_is_missing_is_not_said_to_be_erased(host):
 async def test_a_failure_is_reported_once_and_retried_after_a_pause(host, monkeypatch):
     host.delete(metadata=ERASING)
     erase = Mock(side_effect=[OSError("busy"), OSError("busy"), ""])
-    monkeypatch.setattr(trashfiles, "erase", erase)
+    monkeypatch.setattr(erasure_code, "erase_trashed", erase)
     reports = [await host.tick(seconds) for seconds in (1, provisioned.RETRY_S - 1, 1, provisioned.RETRY_S)]
     assert reports == [[], [], [], [erasure(erased=True)]]
     assert host.warnings() == [f"TrashFailed {ABOUT} in the trash cannot be cleaned up, will retry: busy"]

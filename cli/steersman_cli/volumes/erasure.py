@@ -1,0 +1,37 @@
+"""The checks before and after `steer volume delete`. The node asks the gate too, but cannot answer the user."""
+
+from __future__ import annotations
+
+from steersman.client import AsyncClient
+from steersman_cli.volumes.listing import list_volumes
+from steersman_cli.volumes.recovery import VolumeError
+from steersman_common.gate import decide
+from steersman_common.gate.erasing import Erase, PathUser
+from steersman_common.notfound import ignoring
+from steersman_common.volumedata import is_provisioned
+from steersman_common.volumelisting import ORPHANED, Listing, Volume
+
+
+def check_unused(listing: Listing, volume: Volume) -> None:
+    """Raise VolumeError if a hand-made volume has a volume's data."""
+    users = []
+    for other in (*listing.volumes, *listing.elsewhere):
+        if other is volume or other.trashed or other.status == ORPHANED or is_provisioned(other.document):
+            continue
+        if not other.node or volume.node in ("", other.node):
+            users.append(PathUser(f"the volume {other.name}", other.path))
+    if refusal := decide(Erase(volume.path, users)):
+        raise VolumeError(f"{volume.name} was not deleted, because {refusal}. Delete that PersistentVolume first")
+
+
+async def check_erased(client: AsyncClient, volume: Volume) -> None:
+    """Raise VolumeError if a node has kept a deleted volume's data, as far as the user may see. Raises ApiError."""
+    if not volume.node:
+        return
+    with ignoring("Forbidden"):
+        for other in (await list_volumes(client, volume.node)).volumes:
+            if (other.status, other.path) == (ORPHANED, volume.path):
+                raise VolumeError(
+                    f"{volume.node} has kept the data in {volume.path}, because a pod or another volume has used it. "
+                    "It is now an orphan. To erase it, stop the pods that mount that path, and repeat the command"
+                )

@@ -1,0 +1,96 @@
+"""The gate's rules for a pod's first mount. A pod that starts on an empty or outdated copy serves it, and writes to it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import PurePath, PurePosixPath
+
+from steersman.document import annotations_of
+from steersman.types import KubeObject
+from steersman_common import localvolumes as local
+from steersman_common.shell import shell_command
+from steersman_common.volumecopies import Copy, competing_copies
+from steersman_common.volumedata import HELD, SWAPPING, State, swapping_message, volume_state
+from steersman_common.volumelisting import Listing, Volume
+
+
+@dataclass(frozen=True, slots=True)
+class UseClaim:
+    """Give a claim's data to a pod that has not had it yet."""
+
+    claim: KubeObject
+
+    def refusal(self) -> str:
+        annotations = self.claim.metadata.annotations
+        if backup := annotations.get(SWAPPING):
+            return swapping_message(self.claim.namespace, self.claim.name, backup)
+        if reason := annotations.get(HELD):
+            command = shell_command("steer annotate pvc {} {}-", self.claim.name, HELD, namespace=self.claim.namespace)
+            return f"{reason}. To use the claim {self.claim.name} as it is, run `{command}`"
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
+class Mount:
+    """Mount a provisioned volume, and create it if it has no data.
+
+    Attributes:
+        disk_problem: why the node cannot tell whether the volume has data.
+        is_missing: whether the volume had data that is not there, and nobody has accepted the loss.
+    """
+
+    volume: KubeObject
+    path: PurePath
+    disk_problem: str
+    is_missing: bool
+
+    def refusal(self) -> str:
+        if local.MOVING_TO in self.volume.metadata.annotations:
+            return local.moving_message(self.volume)
+        if self.disk_problem:
+            return self.disk_problem
+        return local.missing_message(self.volume, self.path) if self.is_missing else ""
+
+
+@dataclass(frozen=True, slots=True)
+class TakeOver:
+    """Mount the directory of a deleted or orphaned volume through a hand-made volume or a hostPath."""
+
+    path: str
+    is_in_unmounted_image: bool
+
+    def refusal(self) -> str:
+        if not self.is_in_unmounted_image:
+            return ""
+        return (
+            f"{self.path} is empty, because the data of {PurePosixPath(self.path).name} is in the disk image beside "
+            "it. That volume is in the trash or orphaned: `steer volume list` shows how to give it a claim"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Resume:
+    """Let pods use a claim's volume after the cluster's state was restored, which may point it to an outdated copy."""
+
+    listing: Listing
+    volume: Volume
+
+    def refusal(self) -> str:
+        copies = [copy for copy in competing_copies(self.listing, self.volume) if self._may_be_successor(copy)]
+        if not copies:
+            return ""
+        copy = copies[0].volume
+        namespace, _, claim = self.volume.claim.partition("/")
+        command = shell_command(
+            "steer volume adopt {} --node={} --claim {}", copy.name, copy.node, claim, namespace=namespace
+        )
+        what = "has no data" if volume_state(self.volume.document) == State.EMPTY else "may be outdated"
+        return (
+            f"the cluster's state was restored, and the claim's volume on {self.volume.node} {what}: "
+            f"{copies[0].description}. To give the claim that copy, run `{command}`"
+        )
+
+    def _may_be_successor(self, copy: Copy) -> bool:
+        """Whether the volume may have moved to that copy's node after the state was saved."""
+        left_on = annotations_of(self.volume.document).get(local.LEFT_ON, "").split()
+        return copy.volume.path == self.volume.path and copy.volume.node not in left_on

@@ -1,0 +1,25 @@
+"""Deletes a volume's files without asking. Only `erasure`, which asks the gate, and `staging` may import this module."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from node.host import mounts
+from node.host.commands import run
+from node.volumes import diskimage, quota
+
+
+def remove(path: Path, image: Path) -> None:
+    """Delete a disk image with its mount point or, if there is no image, a directory. Raises OSError."""
+    if image.exists():
+        mounts.unmount(path)
+        diskimage.detach(image)
+        image.unlink()
+        with suppress(FileNotFoundError):
+            path.rmdir()
+    elif path.exists():
+        project = quota.project_of(path)
+        run("rm", "--recursive", "--force", "--one-file-system", str(path))  # shutil fails on very deep directories
+        if project and project != quota.project_of(path.parent):
+            quota.release(path.parent, project)
