@@ -39,6 +39,8 @@ NODE_STATE: Final = (
     local.COPIED_TO,
     local.MOVED_FROM,
     local.LOSS_ACCEPTED,
+    local.OTHER_COPY,
+    local.LEFT_ON,
 )
 
 

@@ -110,6 +110,7 @@ class Listing:
         unsearched: by node, why it did not answer.
         unreadable: by node, why it could not search all of its disks.
         elsewhere: in the listing of one node, the volumes of the others.
+        nodes: the names of the cluster's nodes.
     """
 
     volumes: list[Volume]
@@ -117,6 +118,7 @@ class Listing:
     trash: list[Volume] = field(default_factory=list)
     unreadable: dict[str, str] = field(default_factory=dict)
     elsewhere: list[Volume] = field(default_factory=list)
+    nodes: frozenset[str] = frozenset()
 
     @property
     def gaps(self) -> dict[str, str]:
@@ -131,6 +133,7 @@ class Listing:
             [volume for volume in self.trash if volume.node == node],
             {name: reason for name, reason in self.unreadable.items() if name == node},
             [volume for volume in (*self.volumes, *self.trash) if volume.node != node],
+            self.nodes,
         )
 
 
@@ -182,8 +185,8 @@ def join(
     volumes = _without_trash(compare(stored, nodes, on_disk), [*earlier_trash, *trash], on_disk)
     volumes = [_with_holders(volume, disks) for volume in volumes]
     by_place = _by_place(on_disk)
-    departed = {volume.node for volume in (*volumes, *trash)} - {"", *answers}
-    departed -= {node["metadata"]["name"] for node in nodes}
+    names = frozenset(node["metadata"]["name"] for node in nodes)
+    departed = {volume.node for volume in (*volumes, *trash)} - {"", *answers, *names}
     unsearched |= dict.fromkeys(sorted(departed), NOT_IN_CLUSTER)
 
     def doubted(volume: Volume) -> Volume:
@@ -191,7 +194,7 @@ def join(
         return replace(volume, presence=Presence.UNKNOWN) if is_doubtful else volume
 
     trash = [doubted(_observed(volume, by_place)) if volume.node in on_disk else volume for volume in trash]
-    return Listing([doubted(volume) for volume in volumes], unsearched, trash, unreadable)
+    return Listing([doubted(volume) for volume in volumes], unsearched, trash, unreadable, nodes=names)
 
 
 def _with_holders(volume: Volume, disks: Mapping[str, Disks]) -> Volume:

@@ -16,7 +16,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.staging import image_at
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
-from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, missing_message, node_of, shared_image_message
+from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of, shared_image_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from steersman.document import annotations_of
+from steersman_common.localvolumes import LEFT_ON
 from steersman_common.trash import TRASHED
 from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of
 from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
@@ -32,11 +34,23 @@ def for_listing(listing: Listing) -> Iterator[str]:
     for volume in listing.volumes:
         if volume.status == ORPHANED:
             yield f"Orphaned: {advice_for(listing, volume)}."
+    yield from _left_behind(listing)
     if any(volume.status == MISSING for volume in listing.volumes):
         yield (
             "Missing: bring back the disk or node, or use another copy from this list. If there is none, run "
             "`steer backup restore --claim CLAIM`, or start empty with `steer volume accept-loss NAME`."
         )
+
+
+def _left_behind(listing: Listing) -> Iterator[str]:
+    """Name the deleted nodes whose disks had a claim's data when it was restored elsewhere."""
+    claims: dict[str, list[str]] = {}
+    for volume in listing.volumes:
+        for node in annotations_of(volume.document).get(LEFT_ON, "").split():
+            if node not in listing.nodes:
+                claims.setdefault(node, []).append(volume.claim or volume.name)
+    for node, names in sorted(claims.items()):
+        yield f"Not searched: {node} has left the cluster, and its disk may have newer data of {', '.join(names)}."
 
 
 def other_copies(listing: Listing, volume: Volume) -> Iterator[str]:

@@ -283,8 +283,13 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
     new = moved_volume(old, node)
     annotations = new["metadata"]["annotations"]
     annotations |= {local.LAYOUT: layout} if layout else _starting_empty()
+    left_on = set(annotations_of(old).get(local.LEFT_ON, "").split()) - {node.name}
     if moved_from:
         annotations[local.MOVED_FROM] = moved_from
+    else:
+        left_on.add(annotations_of(old)[local.SELECTED_NODE])
+    if left_on:
+        annotations[local.LEFT_ON] = " ".join(sorted(left_on))
     await replacement.replace(client, old, new)
 
 

@@ -5,9 +5,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from steersman_cli.volumes import erasure, moving, recovery, removal
+from steersman_cli.volumes import erasure, hints, moving, recovery, removal
 from steersman_common.lineage import Lineage
-from steersman_common.localvolumes import DATA_MISSING, PROBLEM
+from steersman_common.localvolumes import DATA_MISSING, LEFT_ON, PROBLEM
 from steersman_common.trash import TrashedVolume
 from steersman_common.volumelisting import HOSTNAME, Disks, Listing, Presence, Volume, compare, from_trash, join
 
@@ -170,3 +170,9 @@ def test_data_that_a_hand_made_volume_has_is_not_deleted(node, refused):
     listing = Listing(compare([stored("pvc-1/pgdata", node)], NODES, {}), {})
     with pytest.raises(recovery.VolumeError, match="uses /v/pvc-1/pgdata") if refused else nullcontext():
         erasure.check_unused(listing, Volume("pvc-1", "Orphaned", "n1", "/v/pvc-1"))
+
+
+@pytest.mark.parametrize(("node", "is_named"), [("deleted", True), ("n2", False)])
+def test_a_deleted_node_is_named_after_its_claim_was_restored_elsewhere(node, is_named):
+    listing = join([stored("a", annotations={LEFT_ON: node})], [], NODES, {})
+    assert (f"{node} has left the cluster" in " ".join(hints.for_listing(listing))) == is_named
