@@ -14,6 +14,7 @@ from steersman.types import Job
 from steersman_common import localvolumes as local
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
+from steersman_common.volumedata import HELD
 
 # The dependencies of pods come before workloads. Other kinds come last, dependents before their owners.
 ORDER: Final = (
@@ -40,6 +41,7 @@ BINDING_ANNOTATIONS: Final = (
     "pv.kubernetes.io/bind-completed",
     "pv.kubernetes.io/bound-by-controller",
     local.SELECTED_NODE,
+    HELD,
 )
 FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
 RESTORE_MANAGER: Final = "steer-restore"  # the field manager of a restore's writes

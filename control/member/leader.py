@@ -144,6 +144,8 @@ class LeaderTasks:
         await supervise("the Ingress controller", controller.run)
 
     async def _search_for_copies(self, feeds: Feeds) -> None:
+        if self.sessions.simulate_stream is not None:
+            return  # simulated nodes have no disks
         search = volumecopies.CopySearch(self.client, feeds, self.sessions.connect)
         await supervise("the search for copies of volumes", search.run)
 

@@ -14,6 +14,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 from urllib.parse import urlencode
 
@@ -31,7 +32,6 @@ from steersman.v1.streams_pb2 import PageStart, StreamFrame
 from steersman_common import localvolumes as local
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
-from steersman_common.notfound import ignoring
 from steersman_common.trash import TrashedVolume
 from steersman_common.volumecopies import competing_copies
 from steersman_common.volumedata import HELD, is_provisioned
@@ -72,16 +72,16 @@ async def hold_claims(client: AsyncClient, store: Store) -> None:
     if not origin.is_new:
         return
 
-    async def hold(claim: Document) -> None:
-        try:
-            async with asyncio.timeout(HOLD_TIMEOUT_S):
-                await _annotate(client, CLAIMS, claim, HELD, SEARCHING)
-        except (ApiError, TimeoutError) as error:
-            log.warning("pods may use the claim %s before the nodes are searched: %r", claim["metadata"]["name"], error)
-
     on_nodes = {volume["metadata"]["name"] for volume in (await client.list(VOLUMES)).items if _is_on_node(volume)}
-    claims = (await client.list(CLAIMS)).items
-    await asyncio.gather(*(hold(claim) for claim in claims if claim["spec"].get("volumeName", "") in {"", *on_nodes}))
+    on_nodes.add("")  # a pending claim
+    claims = [claim for claim in (await client.list(CLAIMS)).items if claim["spec"].get("volumeName", "") in on_nodes]
+    try:
+        for start in range(0, len(claims), MAX_CONCURRENT):
+            batch = claims[start : start + MAX_CONCURRENT]
+            async with asyncio.timeout(HOLD_TIMEOUT_S):
+                await asyncio.gather(*(_annotate(client, CLAIMS, claim, HELD, SEARCHING) for claim in batch))
+    except TimeoutError:
+        log.warning("claims cannot be held, so pods may use them before the nodes are searched for newer copies")
     value = msgspec.json.encode(msgspec.structs.replace(origin, is_new=False))
     await store.commit([Txn((Put(rebase.ORIGIN, value),), Cause(0, rebase.ACTOR))])
 
@@ -95,8 +95,23 @@ async def _annotate(client: AsyncClient, resource: str, document: Document, key:
     metadata = document["metadata"]
     if annotations_of(document).get(key, "") != text:
         patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": {key: text or None}}}
-        with ignoring("Conflict", "NotFound"):
+        try:
             await client.patch(resource, metadata["name"], patch, metadata.get("namespace", ""))
+        except ApiError as error:
+            level = logging.DEBUG if error.reason in ("Conflict", "NotFound") else logging.WARNING
+            log.log(level, "cannot change %s of %s/%s: %s", key, resource, metadata["name"], error)
+
+
+def narrowed(listing: Listing) -> Listing:
+    """Drop the volumes that no orphan competes with. Relating two copies takes a pass over the whole listing."""
+    orphans = [volume for volume in listing.volumes if volume.status == ORPHANED]
+    paths, data_ids = {orphan.path for orphan in orphans}, {orphan.data_id for orphan in orphans}
+    volumes = [
+        volume
+        for volume in listing.volumes
+        if volume.path in paths or volume.data_id in data_ids or local.OTHER_COPY in annotations_of(volume.document)
+    ]
+    return replace(listing, volumes=volumes, trash=[])
 
 
 def other_copy(listing: Listing, volume: Volume) -> str:
@@ -158,7 +173,7 @@ class CopySearch:
         is_held = any(HELD in claim.metadata.annotations for claim in self._feeds.claims.list())
         if not is_held and not any(volume.node_name for volume in self._feeds.volumes.list()):
             return IDLE_S
-        listing = await self._listing()
+        listing = narrowed(await self._listing())
         is_early = waits_for_nodes and bool(set(listing.unsearched.values()) - {LOST, NOT_IN_CLUSTER})
         has_findings = False
         for volume in listing.volumes:
@@ -166,16 +181,20 @@ class CopySearch:
                 text = other_copy(listing, volume)
                 has_findings |= bool(text)
                 await _annotate(self._client, VOLUMES, volume.document, local.OTHER_COPY, text)
+                await asyncio.sleep(0)
         if is_early:
             return WAITING_S if is_held else FINDINGS_S
         if not is_held:
             return FINDINGS_S if has_findings else IDLE_S
+        if listing.gaps:
+            log.warning("held claims are judged without the disks of %s", ", ".join(listing.gaps))
         pause_s = FINDINGS_S
         for claim in (await self._client.list(CLAIMS)).items:
             if reason := annotations_of(claim).get(HELD):
                 if (text := hold_of(listing, claim)) != reason:
                     pause_s = WAITING_S  # the write may meet a conflict
                 await _annotate(self._client, CLAIMS, claim, HELD, text)
+                await asyncio.sleep(0)
         return pause_s
 
     async def _listing(self) -> Listing:

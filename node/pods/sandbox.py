@@ -85,7 +85,10 @@ async def set_up(context: PodContext) -> None:
 async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
     """Set up the volumes that containers mount. Like the kubelet, ignore unused volumes. Raises VolumeError."""
     host, pod = context.host, context.pod
-    surroundings = dataclasses.replace(host.surroundings(context.local.ip, pod.uid), resumed=resumed)
+    is_running = resumed and context.sandbox is not None and not context.sandbox.is_new
+    surroundings = dataclasses.replace(
+        host.surroundings(context.local.ip, pod.uid), resumed=resumed, is_running=is_running
+    )
     await context.unless_stopping(host.in_thread(host.volumes.set_up, pod, surroundings, mounted(pod)))
 
 

@@ -7,45 +7,54 @@ hand-made volume is gone. All functions block.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import logging
+import os
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
 from node.host import mounts
-from node.podspec.environment import ConfigError, Surroundings
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, inventory, pathusers, provisioned, staging
+from node.volumes import diskimage, disks, inventory, pathusers, provisioned, staging
+from steersman.types.core import Pod, Volume
 from steersman_common import mountpoints
-from steersman_common.gate import decide
-from steersman_common.gate.mounting import TakeOver
-from steersman_common.localvolumes import is_local
+from steersman_common.localvolumes import DEFAULT_PARENT, SHARED_PATH, is_local
+
+log = logging.getLogger(__name__)
 
 # Data on these file systems does not go with a node. The names are prefixes.
 REMOTE_FILE_SYSTEMS: Final = ("nfs", "cifs", "smb", "ceph", "fuse.glusterfs", "fuse.sshfs", "virtiofs", "9p", "vboxsf")
 
 
-def before_mount(path: Path, user_uid: str, surroundings: Surroundings) -> None:
-    """Record the new user of a path, if it is part of a deleted or orphaned volume. Raises ConfigError, OSError."""
-    resolved = path.resolve()
-    data = next((place for place in (resolved, *resolved.parents) if inventory.is_volume_name(place.name)), None)
-    if data is None:
-        return
-    volumes = pathusers.provisioned(list(surroundings.persistent_volumes.values()))
-    if any(Path(volume.path).name == data.name for volume in volumes):
-        return  # it belongs to that volume
+def before_mount(pod: Pod, pod_volume: Volume, volumes: Sequence[PersistentVolume]) -> None:
+    """Prepare the deleted or orphaned volumes whose data a pod is about to mount. Raises OSError."""
+    for path in pathusers.chosen_paths(pod, pod_volume, volumes):
+        resolved = Path(os.path.realpath(path))
+        data = next((place for place in (resolved, *resolved.parents) if inventory.is_volume_name(place.name)), None)
+        if data is None:
+            continue
+        pathusers.remember_link(path, str(resolved))
+        if not any(Path(volume.path).name == data.name for volume in pathusers.provisioned(volumes)):
+            _take_over(data, pod.uid)
+
+
+def _take_over(data: Path, user_uid: str) -> None:
+    image = staging.image_at(data)
     with provisioned.lock_at(data):
-        if not provisioned.description_of(data).exists() and not _is_beside_other_volumes(data):
-            return  # another provisioner names its directories in the same way
-        is_in_image = staging.image_at(data).exists() and not data.is_mount() and disks.is_empty(data)
-        if not surroundings.resumed and (refusal := decide(TakeOver(str(data), is_in_unmounted_image=is_in_image))):
-            raise ConfigError(refusal)
-        if data.exists():
+        if not data.is_dir() or not _was_provisioned(data):
+            return
+        try:
             inventory.record_user(data, user_uid)
+        except OSError as error:  # a full disk must not stop the pod
+            log.warning("%s is kept from the trash only while a volume or a pod refers to it: %s", data, error)
+        if image.exists() and not data.is_mount() and disks.is_empty(data):
+            diskimage.mount(image, data, 0)  # or the pod would get the empty mount point
 
 
-def _is_beside_other_volumes(data: Path) -> bool:
-    """Whether a directory without a description may be ours: shared volumes have none, and a full disk drops it."""
-    return data.parent.is_mount() or any(data.parent.glob(".pvc-*.json")) or staging.image_at(data).exists()
+def _was_provisioned(data: Path) -> bool:
+    """Other provisioners name their directories alike. Shared volumes have no description, and a full disk drops it."""
+    has_our_files = provisioned.description_of(data).exists() or staging.image_at(data).exists()
+    return has_our_files or data.parent in (Path(DEFAULT_PARENT).resolve(), Path(SHARED_PATH))
 
 
 def with_data(volumes: Iterable[PersistentVolume]) -> list[str]:

@@ -65,7 +65,8 @@ def observe(
             return None
         if not shared.is_shared(volume):
             disks.remember(path.parent, notes)
-        if not shared.is_shared(volume) or RESTORED_FROM in volume.metadata.annotations:
+        has_description = RESTORED_FROM in volume.metadata.annotations or provisioned.description_of(path).exists()
+        if not shared.is_shared(volume) or has_description:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
         message = provisioned.resize_problem(volume, keep_free)

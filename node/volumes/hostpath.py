@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from node.podspec.environment import ConfigError
-from node.volumes import handmade, provisioned, shared
+from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import HostPathVolumeSource
@@ -49,7 +49,6 @@ class HostPathPlugin(VolumePlugin):
                 shared.check_no_image(use.volume, Path(use.source["path"]))
             return shared.prepare(use.volume, Path(use.source["path"]))
         source = HostPathVolumeSource.from_dict(dict(use.source))
-        handmade.before_mount(Path(source.path), (use.volume or use.pod).uid, use.surroundings)
         check(source)
         return Path(source.path)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from node.podspec.environment import ConfigError
-from node.volumes import disks, erasure, handmade, lineage, provisioned
+from node.volumes import disks, erasure, lineage, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
@@ -42,7 +42,6 @@ class LocalPlugin(VolumePlugin):
             lineage.before_write(use.volume)
         else:
             path = Path(use.source["path"])
-            handmade.before_mount(path, use.volume.uid, use.surroundings)
         if not path.exists():
             raise ConfigError(f'path "{path}" does not exist')
         if not is_local(use.volume) and path.is_dir():

@@ -7,9 +7,12 @@ from collections.abc import Iterable
 
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.provisioned import to_delete
-from steersman.types.core import Pod
+from steersman.types.core import Pod, Volume
 from steersman_common.gate.erasing import PathUser
 from steersman_common.localvolumes import is_local, node_of
+from steersman_common.references import claim_name
+
+_links: dict[str, str] = {}  # by path: the part of a provisioned volume to which its symbolic links lead
 
 
 def path_in(volume: PersistentVolume) -> str:
@@ -22,19 +25,41 @@ def _normalized(path: str) -> str:
     return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
+def chosen_paths(pod: Pod, pod_volume: Volume, volumes: Iterable[PersistentVolume]) -> list[str]:
+    """Return the host paths that a pod mounts through a hostPath or a hand-made volume, with those of its subPaths."""
+    roots = [pod_volume.host_path.path] if pod_volume.host_path is not None else []
+    if claim := claim_name(pod.name, pod_volume):
+        for volume in volumes:
+            reference = volume.spec.get("claimRef") or {}
+            if (reference.get("namespace"), reference.get("name")) == (pod.namespace, claim) and _is_hand_made(volume):
+                roots.append(path_in(volume))
+    if not roots:
+        return []
+    parts = {""}
+    for container in (*pod.spec.init_containers, *pod.spec.containers):
+        parts |= {mount.sub_path for mount in container.volume_mounts if mount.name == pod_volume.name}
+    return [_normalized(f"{root}/{part}") for root in roots for part in sorted(parts)]
+
+
+def _is_hand_made(volume: PersistentVolume) -> bool:
+    return not is_local(volume) and bool(path_in(volume))
+
+
+def remember_link(path: str, target: str) -> None:
+    """Note where a path led when it was mounted. Following links later could block on a mount that hangs."""
+    _links[path] = target
+
+
 def of_users(volumes: Iterable[PersistentVolume], pods: Iterable[Pod]) -> list[PathUser]:
-    """Return the paths that users have chosen themselves: those of hand-made volumes, and the hostPaths of pods."""
-    users = []
-    for volume in volumes:
-        if not is_local(volume) and (path := path_in(volume)):
-            users.append(PathUser(f"the volume {volume.name}", path))
+    """Return the paths that users have chosen themselves: those of hand-made volumes, and those that pods mount."""
+    hand_made = [volume for volume in volumes if _is_hand_made(volume)]
+    users = [PathUser(f"the volume {volume.name}", path_in(volume)) for volume in hand_made]
     for pod in pods:
         if pod.finished:
             continue
         for pod_volume in pod.spec.volumes:
-            if pod_volume.host_path is not None:
-                users.append(PathUser("a pod's hostPath volume", _normalized(pod_volume.host_path.path)))
-    return users
+            users += [PathUser("a pod", path) for path in chosen_paths(pod, pod_volume, hand_made)]
+    return users + [PathUser(user.name, _links[user.path]) for user in users if user.path in _links]
 
 
 def provisioned(volumes: Iterable[PersistentVolume]) -> list[PathUser]:

@@ -55,7 +55,7 @@ class ServedVolumes:
     def set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
-        if not surroundings.resumed and volume.name not in state.volumes:
+        if not surroundings.is_running and volume.name not in state.volumes:
             claims.check_usable(pod, surroundings)
         plugin, use = claims.find(pod, volume, surroundings, self._plugins)
         if not surroundings.resumed:

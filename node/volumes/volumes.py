@@ -97,8 +97,8 @@ class Volumes:
                     raise _setup_error(volume, error) from error
 
     def _set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
+        handmade.before_mount(pod, volume, list(surroundings.persistent_volumes.values()))
         if volume.host_path is not None:
-            handmade.before_mount(Path(volume.host_path.path), pod.uid, surroundings)
             hostpath.check(volume.host_path)
             return
         if claims.is_served(volume):

@@ -9,11 +9,11 @@ from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, PathUser
 from steersman_common.notfound import ignoring
 from steersman_common.volumedata import is_provisioned
-from steersman_common.volumelisting import ORPHANED, Listing, Volume
+from steersman_common.volumelisting import ORPHANED, Listing, Presence, Volume
 
 
 def check_unused(listing: Listing, volume: Volume) -> None:
-    """Raise VolumeError if a hand-made volume has a volume's data."""
+    """Raise VolumeError if a volume's data is also that of a hand-made volume, or may be that of a trashed one."""
     users = []
     for other in (*listing.volumes, *listing.elsewhere):
         if other is volume or other.trashed or other.status == ORPHANED or is_provisioned(other.document):
@@ -22,6 +22,15 @@ def check_unused(listing: Listing, volume: Volume) -> None:
             users.append(PathUser(f"the volume {other.name}", other.path))
     if refusal := decide(Erase(volume.path, users)):
         raise VolumeError(f"{volume.name} was not deleted, because {refusal}. Delete that PersistentVolume first")
+    if volume.status != ORPHANED:
+        return
+    for other in (*listing.trash, *listing.elsewhere):
+        is_unconfirmed = other.presence == Presence.UNKNOWN and other.node in listing.nodes
+        if other.trashed and is_unconfirmed and decide(Erase(volume.path, [PathUser(other.name, other.path)])):
+            raise VolumeError(
+                f"{volume.name} was not deleted, because it may be the trashed volume of {other.node}, on a disk that "
+                f"both nodes see. Repeat the command when {other.node} is back, or has been deleted"
+            )
 
 
 async def check_erased(client: AsyncClient, volume: Volume) -> None:

@@ -7,9 +7,9 @@ names its last user, outranks them.
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from steersman.document import annotations_of
@@ -26,16 +26,17 @@ class PathUser(NamedTuple):
 
 
 def is_part_of(path: str, data: str) -> bool:
-    """Whether a path is a volume's directory, lies in it, or is its disk image.
+    """Whether a path is a volume's directory, lies in it, or is its disk image. Both are normalized.
 
     A path above the directory does not count, or one monitoring pod that mounts `/` would keep all data forever.
     """
-    return PurePosixPath(path).is_relative_to(data) or PurePosixPath(path) == PurePosixPath(f"{data}.img")
+    return path in (data, f"{data}.img") or path.startswith(f"{data}/")
 
 
 def _other_user(path: str, users: Sequence[PathUser]) -> str:
+    data = posixpath.normpath(path)
     for user in users:
-        if is_part_of(user.path, path):
+        if is_part_of(user.path, data):
             return f"{user.name} uses {user.path}"
     return ""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from pathlib import PurePath, PurePosixPath
+from pathlib import PurePath
 
 from steersman.document import annotations_of
 from steersman.types import KubeObject
@@ -50,22 +50,6 @@ class Mount:
         if self.disk_problem:
             return self.disk_problem
         return local.missing_message(self.volume, self.path) if self.is_missing else ""
-
-
-@dataclass(frozen=True, slots=True)
-class TakeOver:
-    """Mount the directory of a deleted or orphaned volume through a hand-made volume or a hostPath."""
-
-    path: str
-    is_in_unmounted_image: bool
-
-    def refusal(self) -> str:
-        if not self.is_in_unmounted_image:
-            return ""
-        return (
-            f"{self.path} is empty, because the data of {PurePosixPath(self.path).name} is in the disk image beside "
-            "it. That volume is in the trash or orphaned: `steer volume list` shows how to give it a claim"
-        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from node.host import mounts
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, health, pathusers, provisioned, staging, trashfiles
+from node.volumes import erasure, handmade, health, pathusers, provisioned, staging, trashfiles
+from steersman.types import Pod
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
@@ -150,3 +151,14 @@ async def test_data_that_two_volumes_have_is_erased_only_with_the_last(host: Hos
     assert host.names() == ["pvc-1"]
     erasure.delete_volume(volume, host.notes, pathusers.beside_deleted(volume, [volume], []))
     assert host.names() == []
+
+
+async def test_a_host_path_on_a_trashed_disk_image_shows_its_data(host: Host) -> None:
+    trashed = host.deleted("pvc-00000001-0000-0000-0000-000000000000", "image")
+    assert trashfiles.release(trashed, host.notes)
+    spec = {"volumes": [{"name": "data", "hostPath": {"path": trashed.path}}]}
+    pod = Pod.from_dict({"metadata": {"uid": "pod"}, "spec": spec})
+    handmade.before_mount(pod, pod.spec.volumes[0], [])
+    assert trashfiles.release(trashed, host.notes)
+    assert (host.parent / trashed.name / "rows").read_bytes().count(b"x") == 10 * MIB
+    mounts.unmount(trashed.path)

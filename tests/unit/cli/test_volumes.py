@@ -176,3 +176,11 @@ def test_data_that_a_hand_made_volume_has_is_not_deleted(node, refused):
 def test_a_deleted_node_is_named_after_its_claim_was_restored_elsewhere(node, is_named):
     listing = join([stored("a", annotations={LEFT_ON: node})], [], NODES, {})
     assert (f"{node} has left the cluster" in " ".join(hints.for_listing(listing))) == is_named
+
+
+@pytest.mark.parametrize(("nodes", "refused"), [(NODES, True), (NODES[1:], False)])
+def test_what_may_be_the_trash_of_a_silent_node_is_not_deleted_as_an_orphan(nodes, refused):
+    trashed = TrashedVolume.from_dict({"spec": {"node": "n1", "volumeUID": "uid-a", "volume": stored("a")}})
+    listing = join([], [from_trash(trashed)], nodes, {"n2": Disks([{"path": "/v/a", "uid": "uid-a"}])})
+    with pytest.raises(recovery.VolumeError, match="trashed volume of n1") if refused else nullcontext():
+        erasure.check_unused(listing, listing.volumes[0])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from control.member.volumecopies import LOST, hold_of, other_copy
+from control.member.volumecopies import LOST, hold_of, narrowed, other_copy
 from steersman_common import localvolumes as local
 from steersman_common.volumelisting import HOSTNAME, Disks, join
 
@@ -34,7 +34,7 @@ def listing_of(own, other, annotations=HAS_DATA):
         "status": {"phase": "Bound"},
     }
     listing = join([volume], [], NODES, {"n1": own, "n2": other})
-    return listing, listing.volumes[0]
+    return narrowed(listing), listing.volumes[0]
 
 
 @pytest.mark.parametrize(
@@ -79,3 +79,8 @@ def test_a_report_ends_only_when_the_nodes_can_tell(other, text):
 def test_a_silent_node_is_not_taken_to_have_an_outdated_copy():
     listing, volume = listing_of(LOST, copy("a"))
     assert other_copy(listing, volume) == ""
+
+
+def test_a_volume_without_an_orphan_is_not_compared_with_the_others():
+    listing, _ = listing_of(copy("a", uid="own"), Disks([]))
+    assert listing.volumes == []

@@ -4,12 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.podspec.environment import ConfigError, Surroundings
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import erasure, handmade, inventory, provisioned, staging
-from node.volumes.hostpath import HostPathPlugin
-from node.volumes.local import LocalPlugin
-from node.volumes.plugin import VolumeUse
+from node.volumes import erasure, handmade, inventory, pathusers, provisioned, staging
+from steersman.types import Pod
 from steersman_common import localvolumes as local
 from steersman_common.gate.erasing import PathUser
 from steersman_common.trash import TrashedVolume
@@ -33,22 +30,35 @@ def deleted_volume(directory):
 
 def hand_made(source, path):
     return PersistentVolume.from_dict(
-        {"metadata": {"name": "own", "uid": "own"}, "spec": {source: {"path": str(path)}}}
+        {
+            "metadata": {"name": "own", "uid": "own"},
+            "spec": {source: {"path": str(path)}, "claimRef": {"namespace": "shop", "name": "db"}},
+        }
     )
 
 
-def mount(directory, source, path, **surroundings):
-    plugin = HostPathPlugin() if source == "hostPath" else LocalPlugin(directory / "notes", directory / "mounts")
-    volume = hand_made(source, path)
-    return plugin.set_up(VolumeUse(Mock(), "v", volume.spec[source], volume, True, Surroundings(**surroundings)))
+def pod_with(source, path, sub_path=""):
+    """A pod that mounts a path, and the PersistentVolumes that it needs."""
+    is_direct = source == "pod"
+    volume = {"hostPath": {"path": str(path)}} if is_direct else {"persistentVolumeClaim": {"claimName": "db"}}
+    container = {"name": "db", "volumeMounts": [{"name": "v", "mountPath": "/data", "subPath": sub_path}]}
+    spec = {"containers": [container], "volumes": [{"name": "v", **volume}]}
+    pod = Pod.from_dict({"metadata": {"namespace": "shop", "uid": "pod"}, "spec": spec})
+    return pod, [] if is_direct else [hand_made(source, path)]
 
 
-@pytest.mark.parametrize("source", ["local", "hostPath"])
-@pytest.mark.parametrize("through_link", [False, True])
-def test_its_writes_outlast_the_trash_even_after_it_is_deleted(tmp_path, source, through_link):
+def mount(source, path, sub_path="", others=()):
+    pod, volumes = pod_with(source, path, sub_path)
+    handmade.before_mount(pod, pod.spec.volumes[0], [*volumes, *others])
+
+
+@pytest.mark.parametrize("source", ["local", "hostPath", "pod"])
+@pytest.mark.parametrize(("root", "sub_path"), [(f"volumes/{NAME}/pgdata", ""), ("link", ""), ("volumes", NAME)])
+def test_its_writes_outlast_the_trash_even_after_it_is_deleted(tmp_path, source, root, sub_path):
     trashed, path = deleted_volume(tmp_path)
     (tmp_path / "link").symlink_to(path)
-    (mount(tmp_path, source, (tmp_path / "link" if through_link else path) / "pgdata") / "rows").write_text("new")
+    mount(source, tmp_path / root, sub_path)
+    (path / "pgdata" / "rows").write_text("new")
     assert erasure.erase_unconfirmed(trashed, [])
     assert erasure.erase_trashed(trashed, tmp_path / "notes", [])
     assert (path / "pgdata" / "rows").read_text() == "new"
@@ -64,20 +74,28 @@ def test_it_is_found_by_its_real_path_if_the_volumes_directory_is_a_link(tmp_pat
 
 def test_a_look_at_a_live_volume_does_not_keep_it_from_being_erased(tmp_path):
     trashed, path = deleted_volume(tmp_path)
-    mount(tmp_path, "hostPath", path, persistent_volumes={NAME: PersistentVolume.from_dict(trashed.spec.volume)})
+    mount("hostPath", path, others=[PersistentVolume.from_dict(trashed.spec.volume)])
     assert (erasure.erase_trashed(trashed, tmp_path / "notes", []), path.exists()) == ("", False)
 
 
-def test_the_empty_mount_point_of_a_disk_image_is_not_given_to_a_pod(tmp_path):
-    (path := tmp_path / NAME).mkdir()
-    staging.image_at(path).touch()
-    with pytest.raises(ConfigError, match="disk image beside it"):
-        mount(tmp_path, "local", path)
+def test_a_pod_that_reached_a_live_volume_through_a_link_keeps_it_while_it_runs(tmp_path):
+    trashed, path = deleted_volume(tmp_path)
+    (tmp_path / "link").symlink_to(path)
+    mount("pod", tmp_path / "link", others=[PersistentVolume.from_dict(trashed.spec.volume)])
+    users = pathusers.of_users([], [pod_with("pod", tmp_path / "link")[0]])
+    assert erasure.erase_trashed(trashed, tmp_path / "notes", users) == f"a pod uses {path}"
+
+
+def test_a_full_disk_does_not_stop_the_pod(tmp_path, monkeypatch, caplog):
+    _, path = deleted_volume(tmp_path)
+    monkeypatch.setattr(inventory, "write_atomically", Mock(side_effect=OSError("No space left on device")))
+    mount("local", path)
+    assert "No space left" in caplog.text
 
 
 def test_the_directories_of_another_provisioner_get_no_description(tmp_path):
     (path := tmp_path / NAME).mkdir()
-    mount(tmp_path, "hostPath", path)
+    mount("hostPath", path)
     assert list(tmp_path.iterdir()) == [path]
 
 
