@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 import msgspec
 
-Action = Literal["init", "check", "backup"]
+Action = Literal["init", "check", "backup", "recover"]
 
 STOP_S: Final = 45.0  # how long a stopping job may take to run post hooks and remove restic's lock
 _ACCOUNT: Final = r"(?P<user>\w[\w.-]*)@(?P<host>\w[\w.-]*)"
@@ -42,7 +42,13 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The child's current step or, at the end, a serialized BackupJobResult."""
+    """The child's current step or, at the end, a serialized BackupJobResult.
+
+    Only a recovery reports warnings and bytes. A report without a step updates `done_bytes` of the current step.
+    """
 
     step: str = ""
     result: bytes | None = None
+    is_warning: bool = False
+    total_bytes: int = 0
+    done_bytes: int = 0

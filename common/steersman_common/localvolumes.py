@@ -6,7 +6,7 @@ from pathlib import PurePath
 from typing import Any, Final
 
 from steersman.types import KubeObject
-from steersman_common import shell
+from steersman_common import noderecovery, shell
 
 PROVISIONER: Final = "steersman.io/local"  # the `provisioner` of a StorageClass
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"  # annotation of a dynamically provisioned volume
@@ -128,7 +128,10 @@ def no_disk_message(volume: KubeObject, reason: str) -> str:
 def node_gone_message(volume: KubeObject) -> str:
     """Explain that a volume's node has left the cluster, and how to recover."""
     node = node_of(volume)
-    return f"The volume's data is on {node}, which is not in the cluster: bring {node} back, or {_remedy(volume)}"
+    return (
+        f"The volume's data is on {node}, which is not in the cluster: bring {node} back. If the machine is dead, "
+        f"restore its claims on other nodes: {noderecovery.recover_command(node)}"
+    )
 
 
 def moving_message(volume: KubeObject) -> str:

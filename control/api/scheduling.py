@@ -14,6 +14,7 @@ from control.api.errors import no_leader
 from control.api.handlers import Handlers
 from control.api.messages import BATCH_LIMIT, object_of_kv
 from control.ca.identity import Caller
+from control.scheduler import fit
 from control.scheduler.offers import Offers
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2, scheduling_pb2
@@ -52,6 +53,20 @@ class SchedulingHandlers:
         for node, free, labels, unschedulable in offers.free():
             response.offers.add(node=node, free=free, labels=labels, unschedulable=unschedulable)
         return response
+
+    async def fit(self, request: scheduling_pb2.FitRequest, caller: Caller) -> scheduling_pb2.FitResponse:
+        """Return the nodes on which some pods fit together."""
+        for kind in ("Pod", "Node"):
+            self._context.require(caller, "list", self._context.registry.find(kind=kind))
+        if not request.pods or len(request.pods) + len(request.assumed) > BATCH_LIMIT:
+            raise bad_request(f"specify between 1 and {BATCH_LIMIT} pods")
+        try:
+            pods = [fit.imagined(pod) for pod in request.pods]
+            assumed = [(fit.imagined(entry.pod), entry.node) for entry in request.assumed]
+        except ValueError as error:
+            raise bad_request(f"invalid pod: {error}") from None
+        nodes, refused = self._leader_offers().fit(pods, assumed, request.lost_node)
+        return scheduling_pb2.FitResponse(nodes=nodes, refused=refused)
 
     async def bind(self, request: scheduling_pb2.BindRequest, caller: Caller) -> scheduling_pb2.BindResponse:
         """Reserve capacity for the placements, then write their bindings."""

@@ -14,6 +14,7 @@ import numpy as np
 
 from control.scheduler.decide import Decision, FilterCache, Profile, explained, passing
 from control.scheduler.explain import explain
+from control.scheduler.fit import nodes_for
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.views.kinds import Pod
@@ -77,6 +78,12 @@ class Offers:
         names = self._nodes.named(feasible)
         explanation = explain(Decision(info, nodes=self._nodes.count, refused=explained(rejections)))
         return Waiting(pod, names, "" if len(names) == self._nodes.count else explanation)
+
+    def fit(
+        self, pods: Sequence[PodInfo], assumed: Sequence[tuple[PodInfo, str]], lost_node: str
+    ) -> tuple[list[str], str]:
+        """Return the nodes on which the pods fit together, or why there is none. See `fit.nodes_for`."""
+        return nodes_for(self._nodes, self._profile, pods, assumed, lost_node)
 
     def free(self) -> Iterable[tuple[str, dict[str, str], dict[str, str], bool]]:
         """Yield each node's name, free resources and labels, and whether it is cordoned."""

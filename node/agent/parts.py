@@ -341,6 +341,7 @@ class Parts:
             storage=self.storage_usage.render,
             proxy=data_plane.envoy.metrics,
             room=self.room.of_disk,
+            spare=self.room.for_restore,
             stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
             hand_made=lambda: handmade.with_data(list(self.assignments.volumes.values())),
             unreadable=partial(unreadable_directories, self.volumes.notes),

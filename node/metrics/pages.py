@@ -64,6 +64,7 @@ class PageSources:
         volumes: the Summary API's VolumeStats for the claims of a pod ("namespace/name").
         stored: the local volumes on the node's disks, given more directories to search. It may wait for a disk.
         room: what a backup's repository must leave free on the disk with an ID. It may wait for a disk.
+        spare: the device of a directory, and the bytes that a restore may write there. It may wait for a disk.
         unreadable: by directory, why `stored` cannot search it.
         hand_made: the names of the hand-made volumes that have data on the node's disks. It may wait for a disk.
     """
@@ -81,6 +82,7 @@ class PageSources:
     room: Callable[[str], Mapping[str, Any]] = lambda _disk: {}
     unreadable: Callable[[Sequence[str]], Mapping[str, str]] = lambda _parents: {}
     hand_made: Callable[[], Sequence[str]] = tuple
+    spare: Callable[[str], Mapping[str, int]] | None = None
 
 
 class Pages:
@@ -123,6 +125,12 @@ class Pages:
             case "room":
                 room = await in_thread(sources.room, parse_qs(query).get("disk", [""])[0])
                 return Response(200, JSON, msgspec.json.encode(room))
+            case "spare" if sources.spare is not None:
+                try:
+                    spare = await in_thread(sources.spare, parse_qs(query).get("directory", ["/"])[0])
+                except OSError as error:
+                    return Response(503, PLAIN, f"{error}\n".encode())
+                return Response(200, JSON, msgspec.json.encode(spare))
             case "metrics/envoy":
                 return Response(200, exposition.CONTENT_TYPE, await sources.proxy())
             case "metrics/cadvisor" | "metrics/resource" | "stats/summary" as name:

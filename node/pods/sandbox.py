@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 from pathlib import Path
+from typing import Final
 
 from node.host import sysctls
 from node.host.isolation import in_thread
@@ -20,6 +21,10 @@ from steersman._files import write_atomically
 from steersman.clock import rfc3339
 from steersman_common.containeroptions import valid_options_of
 from steersman_common.kubelet.state import Running, Terminated
+from steersman_common.references import claim_names
+
+ASSIGNMENTS_WAIT_S: Final = 15.0  # if the control plane is down, pods with claims start this much later after a reboot
+ASSIGNMENTS_POLL_S: Final = 0.25
 
 
 async def set_up(context: PodContext) -> None:
@@ -75,11 +80,27 @@ async def set_up(context: PodContext) -> None:
             if interface_sysctls:
                 await in_thread(sysctls.write_in, context.sandbox.netns, interface_sysctls)
             phase.labels("network").observe(clock() - sandbox_ready_at)
+    if context.sandbox.is_new and local.sandbox_ready and claim_names(pod):
+        await _await_assignments(context)
     attached_at = clock()
     await set_up_volumes(context, resumed=local.sandbox_ready)
     _write_etc_files(context)
     phase.labels("volumes").observe(clock() - attached_at)
     local.sandbox_ready = True
+
+
+async def _await_assignments(context: PodContext) -> None:
+    """After a reboot, give the control plane a moment to say whether a pod still belongs here. Raises Stopping.
+
+    The pod may have been replaced while the host was off, and must then not write to its volumes again.
+    """
+    host = context.host
+    for _ in range(int(ASSIGNMENTS_WAIT_S / ASSIGNMENTS_POLL_S)):
+        if host.assignments.synced:
+            break
+        await context.unless_stopping(host.sleep(ASSIGNMENTS_POLL_S))
+    if context.stopping:
+        raise Stopping
 
 
 async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:

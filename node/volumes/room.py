@@ -139,6 +139,12 @@ class Room:
         free, floor = _free(directory), self.levels(directory).floor(has_trash=self._has_trash(directory))
         return Space(free.size - floor.size, free.inodes - floor.inodes)
 
+    def for_restore(self, directory: str) -> dict[str, int]:
+        """Return the device and the spare bytes of a directory, which need not exist yet. Raises OSError."""
+        wanted = Path("/", directory)
+        existing = next(path for path in (wanted, *wanted.parents) if path.exists())
+        return {"device": existing.stat().st_dev, "bytes": self.spare(existing).size}
+
     def is_writing(self, device: int) -> bool:
         """Whether a disk has a temporary volume that will give way to pods, or has just lost one."""
         now = self._clock.monotonic()

@@ -12,5 +12,6 @@ restore.py      restores the control plane's files, all volumes, a namespace or 
 claims.py       gives one claim its saved data
 writer.py       creates saved objects, with their owners and field managers
 copies.py       adapts saved objects for a namespace copy, which must not act on the original
+noderecovery/   restores a dead node's claims on other nodes, in the leader
 helm.py         does the same inside Helm's release records
 """

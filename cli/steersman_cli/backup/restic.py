@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import select
 import shutil
 import signal
 import subprocess
@@ -20,7 +21,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any, Final
@@ -156,6 +157,29 @@ class Restic:
         with self._process(arguments, source) as (_, output):
             return output.read()
 
+    def read_config(self, timeout_s: float) -> bytes:
+        """The repository's configuration. Unlike `run`, this does not wait long for a server."""
+        with self._process(("cat", "config", "--no-lock"), timeout_s=timeout_s) as (_, output):
+            return output.read()
+
+    @contextmanager
+    def read_lock(self, snapshot: str, file: str, timeout_s: float) -> Iterator[None]:
+        """Hold a shared lock, which keeps prunes out. Raises LockedError, ResticError.
+
+        restic has no command for that, so it prints a file that is larger than a pipe's buffer, and nobody reads it.
+        """
+        self._output(("unlock",))  # removes only the locks of processes that are gone
+        with ExitStack() as stack:
+            _, output = stack.enter_context(self._process(("dump", snapshot, f"/{file}")))
+            if not select.select([output], [], [], timeout_s)[0]:
+                raise ResticError(f"{self.display_name} was not locked within {timeout_s:g} s")
+            if not output.read(1):
+                stack.close()  # raises the reason
+            yield
+            with suppress(ResticError):  # restic is done with a small file, or was killed
+                output.read()
+                stack.close()
+
     def snapshots(self, tag: str) -> list[dict[str, Any]]:
         """The restic snapshots with this tag."""
         tag = f"{tag},{self.scope}" if self.scope else tag
@@ -200,7 +224,7 @@ class Restic:
 
     @contextmanager
     def _process(
-        self, arguments: Sequence[str], source: IO[bytes] | None = None
+        self, arguments: Sequence[str], source: IO[bytes] | None = None, timeout_s: float = 0
     ) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
         """Yields restic's standard input, which is `source` or a pipe, and its output. Raises ResticError if it fails."""
         environment = {name: value for name, value in os.environ.items() if name not in IGNORED_VARIABLES}
@@ -218,6 +242,14 @@ class Restic:
         messages: deque[str] = deque(maxlen=ERROR_LINES)
         reader = threading.Thread(target=self._read_messages, args=(process.stderr, messages), daemon=True)
         reader.start()
+
+        def give_up() -> None:
+            messages.append(f"no answer within {timeout_s:g} s")
+            process.kill()
+
+        timer = threading.Timer(timeout_s, give_up)
+        if timeout_s:
+            timer.start()
         try:
             yield stdin, process.stdout
         except BrokenPipeError:  # restic has exited, and its own message says why
@@ -231,6 +263,7 @@ class Restic:
                 stdin.close()
             process.stdout.close()
             process.wait()
+            timer.cancel()
             reader.join(STOP_S)
             if "--no-lock" not in arguments:
                 self._return_files_to_owner()

@@ -1,6 +1,7 @@
 """The process that a control plane member starts for its backup schedule.
 
-It checks the repository, or makes a backup, verifies it and prunes older backups.
+It checks the repository, or makes a backup, verifies it and prunes older backups. It also recovers dead nodes
+(`noderecovery`).
 
 It has the member's user and restrictions, and calls the API as `steer backup create` does. Only setting a schedule
 creates a repository, so a disk that is not mounted is an error and never gets replaced by an empty directory.
@@ -36,10 +37,12 @@ from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup import catalog, ownership, pruning
 from steersman_cli.backup.create import Creator
+from steersman_cli.backup.noderecovery.job import StepReporter, recover
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import OPT_OUT, label
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.recovery import VolumeError
+from steersman_cli.volumes.transfer import Progress
 from steersman_common.backupjob import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
 
 NICENESS: Final = 5
@@ -89,11 +92,14 @@ def main() -> None:
         Path("/proc/self/oom_score_adj").write_text(str(OOM_SCORE))
     job, result, reporter = pb.BackupJob.FromString(request.job), pb.BackupJobResult(), Reporter()
     try:
-        reporter.begin("opening the repository")
-        restic = _restic(job, Path(request.directory), reporter)
-        result.repository_id = _open_repository(request, job.status, restic, reporter)
-        if request.action == "backup":
-            _back_up(request, job.status, restic, reporter, result)
+        if request.action == "recover":
+            result.recovery.CopyFrom(asyncio.run(_recover(request, job)))
+        else:
+            reporter.begin("opening the repository")
+            restic = _restic(job, Path(request.directory), reporter)
+            result.repository_id = _open_repository(request, job.status, restic, reporter)
+            if request.action == "backup":
+                _back_up(request, job.status, restic, reporter, result)
     except (ApiError, BackupError, VolumeError, OSError, ValueError) as error:
         result.error = str(error)
     except KeyboardInterrupt:
@@ -122,7 +128,7 @@ def _private_file(path: Path, content: bytes) -> Path:
     return path
 
 
-def _restic(job: pb.BackupJob, directory: Path, reporter: Reporter) -> Restic:
+def _restic(job: pb.BackupJob, directory: Path, reporter: Progress) -> Restic:
     """Prepare restic's environment and files."""
     credentials, repository = job.credentials, job.status.schedule.repository
     server = sftp_server(repository)
@@ -234,18 +240,28 @@ def _verify(restic: Restic, backup_id: str, reporter: Reporter, status: str = ca
         raise BackupError(f"backup {backup_id} failed its verification: {_format_omissions(damaged)}")
 
 
-async def _create(
-    request: Request, schedule: pb.BackupSchedule, restic: Restic, reporter: Reporter
-) -> catalog.Manifest:
+def _cluster(request: Request, name: str) -> ClusterConfig:
     directory = Path(request.directory)
-    cluster = ClusterConfig(
-        name=schedule.cluster_name,
+    return ClusterConfig(
+        name=name,
         members=request.grpc_addresses,
         ca=Path(request.ca_file),
         certificate=_private_file(directory / "client.crt", request.certificate),
         key=_private_file(directory / "client.key", request.key),
         server=f"https://{request.rest_address}",
     )
+
+
+async def _recover(request: Request, job: pb.BackupJob) -> pb.NodeRecoveryPlan:
+    cluster, reporter = _cluster(request, job.status.schedule.cluster_name), StepReporter(_send)
+    async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
+        return await recover(client, job, lambda: _restic(job, Path(request.directory), reporter), reporter)
+
+
+async def _create(
+    request: Request, schedule: pb.BackupSchedule, restic: Restic, reporter: Reporter
+) -> catalog.Manifest:
+    cluster = _cluster(request, schedule.cluster_name)
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
         with ClusterRegistry.of(cluster) as registry:
             manifest, _ = await Creator(

@@ -17,6 +17,7 @@ from steersman_cli.volumes import recovery
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
+from steersman_common.noderecovery import recover_command
 from steersman_common.notfound import ignoring
 from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
 from steersman_common.shell import shell_command
@@ -42,7 +43,8 @@ def ready_node(nodes: Mapping[str, Node], name: str) -> Node:
         raise VolumeError(f'there is no node "{name}"; the nodes are {", ".join(sorted(nodes))}')
     if not nodes[name].ready:
         raise VolumeError(
-            f"{name} is not Ready. Start it or, if it is gone for good, run `{shell_command('steer delete node {}', name)}`"
+            f"{name} is not Ready. Start it or, if it is gone for good, run `{recover_command(name)}` or "
+            f"`{shell_command('steer delete node {}', name)}`"
         )
     return nodes[name]
 

@@ -41,6 +41,8 @@ SERVICES: Final[Mapping[str, tuple[str, str]]] = {
     "GetBackupSchedule": ("get", "backupschedules"),
     "RunBackupSchedule": ("create", "backupschedules"),
     "DeleteBackupSchedule": ("delete", "backupschedules"),
+    "RecoverNode": ("create", "noderecoveries"),
+    "GetNodeRecovery": ("get", "noderecoveries"),
     "TransferLeader": ("update", "members"),
     "Members": ("list", "members"),
     "AddMember": ("create", "members"),
@@ -84,9 +86,9 @@ def attributes_of(
                     _METHOD_OF[operation], getattr(write, operation), caller, registry, **client_attributes
                 )
         return
-    if isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.BindRequest):
+    if isinstance(request, scheduling_pb2.OffersRequest | scheduling_pb2.FitRequest | scheduling_pb2.BindRequest):
         pods = Attributes(caller, "list", f"/steersman.v1.Scheduling/{method}", "", "v1", "pods", **client_attributes)
-        if isinstance(request, scheduling_pb2.OffersRequest):
+        if not isinstance(request, scheduling_pb2.BindRequest):
             yield pods, b""
         for pod in getattr(request, "placements", ())[:BATCH_LIMIT]:  # a longer request is refused
             yield replace(pods, verb="create", subresource="binding", namespace=pod.namespace, name=pod.name), b""
@@ -95,6 +97,8 @@ def attributes_of(
         verb, resource = SERVICES[method]
         path = f"/steersman.v1.{'Encryption' if 'Encryption' in method else 'Cluster'}/{method}"
         name = getattr(request, "name", "") if resource == "users" else ""
+        if method == "RecoverNode":
+            name, path = request.node, f"{path}?dryRun=All" if request.dry_run else path
         yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **client_attributes), b""
         return
     path = f"/steersman.v1.Objects/{method}"

@@ -3,7 +3,9 @@
 The schedule is not an API object, so no permission on objects can read or change it. Whoever chooses the repository
 and its password receives the cluster's keys, so every change needs the permission to export them.
 
-The scheduler (`control.member.backupschedule`) is imported only when there is a schedule.
+The recovery of a dead node uses the schedule's credentials and acts with its rights, so it needs the same permission.
+
+The scheduler (`control.member.backupschedule`) is imported only when there is a schedule or a recovery.
 """
 
 from __future__ import annotations
@@ -35,10 +37,21 @@ READ: Final = Access("get", "cluster", "backupschedules")
 CHANGE: Final = Access("export", "cluster", "keys")
 
 
+class Recoveries(Protocol):
+    """Runs the recoveries of dead nodes."""
+
+    def start(self, request: pb.RecoverNodeRequest) -> None: ...
+    async def progress(self, request: pb.GetNodeRecoveryRequest) -> pb.NodeRecovery: ...
+    def stop(self) -> None: ...
+
+
 class Scheduler(Protocol):
     """Changes and runs the schedule. `step` describes what the running backup does."""
 
     step: str
+
+    @property
+    def recoveries(self) -> Recoveries: ...
 
     async def set(self, request: pb.SetBackupScheduleRequest, user: str) -> Status: ...
     async def run_now(self, user: str) -> Status: ...
@@ -109,10 +122,14 @@ class BackupScheduleHandlers:
         ).set_function(lambda: bool(store.peek(KEY) and schedule_failure(stored(store)[0])))
 
     async def lead(self) -> None:
-        """Run the schedule whenever there is one, until cancelled."""
-        while True:
-            await changed(self._context.store, 0)
-            await self._scheduler().advance()
+        """Run the schedule whenever there is one, until cancelled. Recoveries end with the leadership."""
+        try:
+            while True:
+                await changed(self._context.store, 0)
+                await self._scheduler().advance()
+        finally:
+            if self._scheduler.cache_info().currsize:
+                self._scheduler().recoveries.stop()
 
     async def get(self, _request: pb.BackupScheduleRequest, caller: Caller) -> Status:
         async def read() -> Status:
@@ -130,6 +147,17 @@ class BackupScheduleHandlers:
 
     async def delete(self, _request: pb.BackupScheduleRequest, caller: Caller) -> Status:
         return await self._serve(caller, CHANGE, lambda: self._scheduler().delete(caller.user))
+
+    async def recover_node(self, request: pb.RecoverNodeRequest, caller: Caller) -> pb.NodeRecovery:
+        require(self._context.authorizer, caller, CHANGE)
+        with as_api_errors():
+            await self._context.barrier.wait()
+        self._scheduler().recoveries.start(request)
+        return pb.NodeRecovery()
+
+    async def get_node_recovery(self, request: pb.GetNodeRecoveryRequest, caller: Caller) -> pb.NodeRecovery:
+        require(self._context.authorizer, caller, CHANGE)
+        return await self._scheduler().recoveries.progress(request)
 
     async def check_repository(self, request: pb.BackupJob, caller: Caller) -> pb.BackupJobResult:
         if not caller.is_member or caller.via or caller.behind:

@@ -74,11 +74,14 @@ _REPEATABLE: Final = frozenset(
         "GetBackupSchedule",
         "SetBackupSchedule",
         "RunBackupSchedule",
+        "RecoverNode",
+        "GetNodeRecovery",
         "RevokeUser",
         "Members",
         "AddMember",
         "PromoteMember",
         "Offers",
+        "Fit",
     )
 )
 

@@ -216,6 +216,8 @@ class ClusterServicer(_Servicer):
             GetBackupSchedule=backups.get,
             RunBackupSchedule=backups.run,
             DeleteBackupSchedule=backups.delete,
+            RecoverNode=backups.recover_node,
+            GetNodeRecovery=backups.get_node_recovery,
             TransferLeader=cluster.transfer_leader,
             Announce=cluster.announce,
             Members=membership.members,
@@ -240,7 +242,7 @@ class SchedulingServicer(_Servicer):
 
     def __init__(self, handlers: SchedulingHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
         super().__init__("Scheduling", link, callers, clock)
-        self._serve(self._by_leader, Offers=handlers.offers, Bind=handlers.bind)
+        self._serve(self._by_leader, Offers=handlers.offers, Bind=handlers.bind, Fit=handlers.fit)
 
 
 class EncryptionServicer(_Servicer):

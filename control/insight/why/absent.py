@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from difflib import get_close_matches
 
-from control.insight.why import deletion
+from control.insight.why import deadnodes, deletion
 from control.insight.why.explanation import Explanation, Grade, label, listed, wrong
 from control.insight.why.fixes import advise
 from control.insight.why.view import View
@@ -15,8 +16,13 @@ from steersman.answers import Finding
 def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[str, Explanation]:
     """Return the answer's state, and the explanation of why the object does not exist."""
     writes = view.writes(resource, namespace, name)
+    has_volumes = resource.kind == "Node" and deadnodes.has_volumes(view, name)
+    recovery = deadnodes.recover(name, f"rejoin node {name}, which has the data of claims")
     if writes and writes[0].deleted:
-        return "gone", deletion.gone(view, resource, namespace, name, writes)
+        explanation = deletion.gone(view, resource, namespace, name, writes)
+        return "gone", replace(explanation, remedy=recovery) if has_volumes else explanation
+    if has_volumes:
+        return "wrong", wrong("does not exist", "it was deleted, or has not joined", recovery)
     kind = f"{resource.api_version}/{resource.kind}"
     scope = f" in namespace {namespace}" if namespace else ""
     state = f"does not exist{scope}"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.controllers.storage.provisioning import PROVISIONER_ANNOTATIONS
-from control.insight.why import capacity, copies, errors, missing
+from control.insight.why import capacity, copies, deadnodes, errors, missing
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -80,7 +80,9 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason |
                 return f"{cause}, which is not in the cluster, but {copy[0]}", reworded(
                     copy[1], f"rejoin node {node_name}, or {{}}"
                 )
-            return f"{cause}, which is not in the cluster", _or_restore(f"rejoin node {node_name}", namespace, name)
+            return f"{cause}, which is not in the cluster", deadnodes.recover(node_name, f"rejoin node {node_name}")
+        if deadnodes.is_silent(node):
+            return f"{cause}, which is not Ready", deadnodes.recover(node_name)
         if node.spec.unschedulable:
             remedy = advise("uncordon the node", "steer uncordon {}", node_name)
             if node_of(volume):
@@ -113,7 +115,10 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain a claim's binding and any lack of space."""
     yield from _binding(view, claim)
     if claim.status.phase == "Bound" and (node := _dead_node(view, claim)):
-        remedy = advise("restore the node", "steer why node/{}", node)
+        stored = view.get(Node, "", node)
+        remedy = deadnodes.recover(node)
+        if stored is not None and not deadnodes.is_silent(stored):
+            remedy = advise("restore the node", "steer why node/{}", node)
         outage = wrong("is unavailable", f"its volume is on node {node}, which is not Ready", remedy)
         yield replace(outage, origin=label("node", node), findings=_users(view, claim))
     if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
@@ -197,6 +202,8 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         elif problem.type == DATA_MISSING:
             volume = view.get(PersistentVolume, "", claim.spec.volume_name)
             node = f"node {node_of(volume)}" if volume is not None else "its node"
+            if volume is not None and (remedy_for_node := deadnodes.for_volume(view, volume)):
+                explanation = replace(explanation, remedy=remedy_for_node)
             absence = f"the data of PersistentVolumeClaim {claim.name} is not available on {node}"
             explanation = _with_copy(view, claim, explanation, absence)
         yield explanation

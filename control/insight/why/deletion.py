@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from control.insight.why import deadnodes
 from control.insight.why.explanation import Explanation, Grade, as_clause, conditions_of, label, listed
 from control.insight.why.fixes import Remedy, advise
 from control.insight.why.story import DELETION_MARK, deletion_request, is_person, root, story, writer
@@ -146,6 +147,9 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, Remedy]:
             f"its node {pod.spec.node_name} no longer exists",
             "the pod will be removed within a minute",
         )
+    if node is not None and deadnodes.is_silent(node) and claim_names(pod):
+        cause = f"node {node.name} is not ready and cannot confirm that the pod has stopped"
+        return Grade.WRONG, cause, deadnodes.recover(node.name)
     if node is not None and not node.ready:
         return (
             Grade.WRONG,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from control.insight.why import kernel, podnetwork, timeline
+from control.insight.why import deadnodes, kernel, podnetwork, timeline
 from control.insight.why.explanation import Explanation, Field, Grade, label, listed, note, several, wrong
 from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.view import View
@@ -27,15 +27,15 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     ready = node.condition("Ready")
     if ready is None or ready.status != "True":
         message = ready.message if ready is not None else ""
-        no_heartbeat = ready is None or ready.status == "Unknown"
         since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
-        remedy = "check the agent's log on the host"
-        if no_heartbeat:
+        remedy: Remedy = "check the agent's log on the host"
+        if deadnodes.is_silent(node):
             message = "its agent has stopped sending heartbeats"
-            remedy = (
+            check = (
                 "check that the host is up, that the agent runs (systemctl status steersman-node), and that it "
                 f"can reach the control plane; {FIND_MEMBERS} there"
             )
+            remedy = deadnodes.recover(node.name, check) if deadnodes.has_applications(view, node.name) else check
         yield wrong(f"has not been ready{since}", message, remedy)
     if problem := podnetwork.of_node(node):
         yield problem

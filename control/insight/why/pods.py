@@ -12,6 +12,7 @@ from control.insight.why import (
     claims,
     configuration,
     containers,
+    deadnodes,
     deletion,
     graph,
     missing,
@@ -171,6 +172,9 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         return None
     name = pod.spec.node_name
     if view.is_missing(Node, "", name):
+        if claim_names(pod):
+            remedy = deadnodes.recover(name, f"rejoin node {name}")
+            return wrong("is marked as not ready", f"its node {name} was deleted", remedy)
         return waiting(
             "is marked as not ready",
             f"its node {name} was deleted",
@@ -184,8 +188,7 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         if node_ready is not None and node_ready.status != "True"
         else ""
     )
-    remedy = advise("restore the node", "steer why node/{}", name)
-    return wrong("is marked as not ready", f"its node {name} has sent no heartbeat{since}", remedy)
+    return wrong("is marked as not ready", f"its node {name} has sent no heartbeat{since}", deadnodes.recover(name))
 
 
 def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:

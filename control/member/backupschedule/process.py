@@ -27,7 +27,7 @@ from steersman_common.backupjob import STOP_S, Action, Report, Request
 from steersman_common.backups import SCHEDULE_USER
 from steersman_common.scratch import scratch_directory
 
-LINE_LIMIT: Final = 1 << 20
+LINE_LIMIT: Final = 4 << 20
 
 
 class JobRunner:
@@ -39,7 +39,11 @@ class JobRunner:
         self._stopping: set[asyncio.Task[None]] = set()
 
     async def run(
-        self, action: Action, job: pb.BackupJob, timeout_s: float, on_step: Callable[[str], None] = lambda _step: None
+        self,
+        action: Action,
+        job: pb.BackupJob,
+        timeout_s: float,
+        on_report: Callable[[Report], None] = lambda _report: None,
     ) -> pb.BackupJobResult:
         """Run a job. Failures are in the result. Cancelling returns at once, and the child stops in the background."""
         config, step, pipe = self._config, "starting", asyncio.subprocess.PIPE
@@ -47,7 +51,7 @@ class JobRunner:
             await asyncio.wait(self._stopping)
         pki, certificate, key = PkiFolder(config.pki_dir), b"", b""
         try:
-            if action == "backup":  # the other actions only open the repository
+            if action in ("backup", "recover"):  # the other actions only open the repository
                 # Issue a user certificate, because a member's requests are not audited, and its streams not forwarded.
                 lifetime = dt.timedelta(seconds=timeout_s + STOP_S)
                 credentials = pki.authority(SystemClock()).issue_user(SCHEDULE_USER, [MASTERS], lifetime)
@@ -86,7 +90,8 @@ class JobRunner:
                     if report.result is not None:
                         await child.wait()
                         return pb.BackupJobResult.FromString(report.result)
-                    on_step(step := report.step)
+                    step = report.step or step
+                    on_report(report)
                 code = await child.wait()
             ending = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
             return pb.BackupJobResult(error=f"the backup process {ending} while {step}: see the member's log")

@@ -23,6 +23,7 @@ from control.api.grpc.forwarding import LeaderClient
 from control.config.member import MemberConfig
 from control.member.backupschedule import settings, timing
 from control.member.backupschedule.process import JobRunner
+from control.member.backupschedule.recoveries import NodeRecoveries
 from control.raft.interface import RaftStatus
 from control.store import rebase
 from control.store.encryption import CLUSTER_SECRETS, DecryptionError
@@ -32,6 +33,7 @@ from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
+from steersman_common.backupjob import Report
 from steersman_common.backups import SCHEDULE_USER, schedule_failure
 from steersman_common.cancellation import cancel_all
 
@@ -61,6 +63,7 @@ class BackupScheduler:
         self._link = link
         self._jobs = JobRunner(config, members.grpc_addresses)
         self.step = ""
+        self.recoveries = NodeRecoveries(self._jobs, self._stored_job)
 
     async def set(self, request: pb.SetBackupScheduleRequest, user: str) -> Status:
         """Replace the schedule, if the members can use its repository. Its first backup is due at once."""
@@ -138,16 +141,27 @@ class BackupScheduler:
             await self._finish(status, revision, backup.result(), self._clock.monotonic() - started)
 
     async def _back_up(self, status: Status) -> pb.BackupJobResult:
-        def on_step(step: str) -> None:
-            self.step = step
+        def on_report(report: Report) -> None:
+            self.step = report.step
 
         try:
-            record = await self._store.get(CREDENTIALS)
+            job = pb.BackupJob(status=status, credentials=await self._credentials())
         except DecryptionError as error:
             return pb.BackupJobResult(error=str(error))
-        job = pb.BackupJob(status=status, credentials=pb.BackupCredentials.FromString(record.value if record else b""))
         log.info("starting the scheduled backup to %s", status.schedule.repository)
-        return await self._jobs.run("backup", job, status.schedule.timeout_seconds, on_step)
+        return await self.recoveries.giving_way(
+            lambda: self._jobs.run("backup", job, status.schedule.timeout_seconds, on_report), on_report
+        )
+
+    async def _credentials(self) -> pb.BackupCredentials:
+        record = await self._store.get(CREDENTIALS)
+        return pb.BackupCredentials.FromString(record.value if record else b"")
+
+    async def _stored_job(self) -> pb.BackupJob:
+        """Return a job with the schedule and its credentials, or an empty job if there is no schedule."""
+        if not self._store.peek(KEY):
+            return pb.BackupJob()
+        return pb.BackupJob(status=stored(self._store)[0], credentials=await self._credentials())
 
     async def _finish(self, status: Status, revision: int, result: pb.BackupJobResult, duration_s: float) -> None:
         if result.error:

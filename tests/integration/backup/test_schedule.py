@@ -20,7 +20,8 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup import catalog
-from steersman_cli.backup.restic import Restic
+from steersman_cli.backup import restic as restic_module
+from steersman_cli.backup.restic import LockedError, Restic
 from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from tests.integration.served import CLOCK, InProcessCluster
 from tests.support.patience import PATIENCE_S
@@ -169,3 +170,31 @@ async def test_only_an_administrator_with_the_right_password_sets_a_schedule(sch
         with pytest.raises(ApiError, match="only members"):
             await client.transport.unary("Cluster", "CheckBackupRepository", pb.BackupJob())
         assert await doctor(client, CLOCK) == []
+
+
+async def test_only_who_may_set_the_schedule_may_recover_a_node(scheduled: Scheduled) -> None:
+    request = pb.RecoverNodeRequest(id="1", node="gone", dry_run=True)
+    progress = pb.GetNodeRecoveryRequest(id="1")
+    async with scheduled.client() as admin, scheduled.client("alice") as alice:
+        await admin.transport.unary("Cluster", "RecoverNode", request, timeout=PATIENCE_S)
+        for method, message in (("RecoverNode", request), ("GetNodeRecovery", progress)):
+            with pytest.raises(ApiError, match="cannot export"):
+                await alice.transport.unary("Cluster", method, message, timeout=PATIENCE_S)
+        async with asyncio.timeout(PATIENCE_S):
+            while True:
+                state = await admin.transport.unary("Cluster", "GetNodeRecovery", progress, timeout=PATIENCE_S)
+                if state.HasField("result"):
+                    break
+    assert 'there is no node "gone"' in state.result.error
+
+
+def test_a_read_lock_keeps_a_prune_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    monkeypatch.setattr(restic_module, "LOCK_WAIT_S", 0)
+    create_repository(tmp_path / "repository", PASSWORD)
+    restic = Restic(str(tmp_path / "repository"), flags=["--no-cache"])
+    with restic.upload("file", "c", ()) as upload:
+        upload.stream.write(bytes(1 << 20))
+    with restic.read_lock(upload.snapshot, "file", PATIENCE_S), pytest.raises(LockedError):
+        restic.run("prune")
+    assert not list((tmp_path / "repository/locks").iterdir())

@@ -32,6 +32,7 @@ from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option,
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
 from steersman_cli.framework.units import duration_option
 from steersman_common.durations import human_duration
+from steersman_common.noderecovery import RECOVER
 from steersman_common.notfound import ignoring
 from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
@@ -280,6 +281,9 @@ def _print_problems(problems: Sequence[Answer]) -> None:
     for problem in problems:
         if not problem.object.name:
             print_line(printable(problem.answer))
+    for command in dict.fromkeys(problem.command for problem in problems):
+        if command.startswith(RECOVER):
+            print_line(f"If the machine is dead, bring its applications back on other nodes: {command}")
     click.echo("For details and a fix: steer why OBJECT -n NAMESPACE")
 
 

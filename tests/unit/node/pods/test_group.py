@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from node.pods import sandbox
 from node.runtime.interface import RuntimeFailure
 from tests.unit.node.conftest import make_pod, settle
 
@@ -155,6 +156,20 @@ async def test_init_containers_run_again_after_a_reboot_but_not_after_a_restart_
         await node.exit(name)
     assert await running(node) == {"main"}
     assert restart_counts(worker) == {"first": 1, "second": 1, "main": 1}
+
+
+@pytest.mark.parametrize("is_answered", [True, False])
+async def test_after_a_reboot_a_pod_with_a_claim_waits_briefly_for_the_control_plane(
+    node: Any, monkeypatch: pytest.MonkeyPatch, is_answered: bool
+) -> None:
+    monkeypatch.setattr(sandbox, "claim_names", lambda _pod: {"data"})
+    await node.start(make_pod())
+    await reboot(node)
+    await node.time.advance(1)
+    assert await running(node) == set()
+    node.assignments.synced = is_answered
+    await node.time.advance(1 if is_answered else sandbox.ASSIGNMENTS_WAIT_S)
+    assert await running(node) == {"main"}
 
 
 async def test_a_reboot_does_not_run_the_init_containers_of_a_pod_that_never_restarts(node: Any) -> None:

@@ -64,7 +64,7 @@ def test_an_object_that_does_not_go_names_what_holds_it() -> None:
     assert "pod web still uses it" in world.why("PersistentVolumeClaim", "data").answer
     world.put(node(ready=False))
     world.change("Pod", "web", metadata=GOING)
-    assert "steer delete pod web --force" in world.why("Pod", "web").remedy
+    assert "steer node recover node-1" in world.why("Pod", "web").remedy
     assert "steer why pod/web" in world.why("PersistentVolumeClaim", "data").remedy
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from control.views import kinds as views
+from steersman_common import localvolumes as local
 from steersman_common.localvolumes import SELECTED_NODE
 from tests.unit.control.insight.why.storage import CLAIM, add_volume, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
@@ -93,13 +94,33 @@ def test_a_bound_claim_is_unavailable_while_its_node_is_off(forbidden: set[str])
     world.forbidden = forbidden
     answer = world.why(CLAIM, "notes")
     assert (answer.state, answer.cause) == ("wrong", "its volume is on node node-1, which is not Ready")
+    assert answer.command == "steer node recover node-1"
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_everything_that_waits_for_a_dead_node_leads_to_its_recovery(is_deleted: bool) -> None:
+    world = with_missing_data()
+    annotations = {local.PROVISIONED_BY: local.PROVISIONER, SELECTED_NODE: "node-2"}
+    world.change("PersistentVolume", "v", metadata={"annotations": annotations}, status={"phase": "Bound"})
+    lost = {"conditions": [{"type": "Ready", "status": "False", "reason": views.NODE_NOT_READY}]}
+    world.put(pod(on="node-2", status=lost, **MOUNTED))
+    if is_deleted:
+        world.delete("Node", "node-2")
+    for kind, name in (("Node", "node-2"), ("Pod", "web"), (CLAIM, "notes")):
+        assert world.why(kind, name).command == "steer node recover node-2"
+
+
+def test_a_silent_node_without_applications_needs_no_recovery() -> None:
+    world = Scene()
+    world.put(node(ready=False))
+    assert "recover" not in world.why("Node", "node-1").remedy
 
 
 def test_no_advice_deletes_a_node() -> None:
     world = Scene()
     world.put(node(ready=False))
     world.put(pod(status={"conditions": [{"type": "Ready", "status": "False", "reason": views.NODE_NOT_READY}]}))
-    assert "steer why node/node-1" in world.why("Pod", "web").remedy
+    assert "steer node recover node-1" in world.why("Pod", "web").remedy
     world.delete("Node", "node-1")
     answer = world.why("Pod", "web")
     assert (answer.cause, "delete node" in answer.remedy) == ("its node node-1 was deleted", False)

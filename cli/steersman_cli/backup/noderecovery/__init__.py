@@ -1,0 +1,13 @@
+"""Brings a dead node's applications back on other nodes. The leader runs this in a child process for `steer node recover`.
+
+survey.py       finds the node's pods and claims, and which claims must stay together
+repository.py   reads the schedule's repository while backups and prunes may run
+planning.py     chooses a backup and a node for each group of claims
+placing.py      asks the scheduler and the nodes where a group fits
+execution.py    releases the pods and restores the claims
+description.py  describes the plan or the result for the user
+job.py          runs these steps, and reports their progress
+
+The Node is neither deleted nor tainted, so a machine that returns needs no command. Its volumes are then orphans, which
+nothing erases.
+"""

@@ -1,0 +1,136 @@
+"""Chooses the node for a group of claims: the scheduler's best node that has room and no other copy of the data."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Container, Mapping
+from pathlib import PurePosixPath
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+from steersman.client import AsyncClient
+from steersman.document import Document, annotations_of
+from steersman.v1 import scheduling_pb2
+from steersman_cli.backup.claims import RESTORED_TO
+from steersman_cli.backup.noderecovery.survey import Group
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.machine import nodepages
+from steersman_cli.volumes.transfer import format_size
+from steersman_common import localvolumes as local
+from steersman_common.savedobjects import controller_of
+from steersman_common.volumelisting import ORPHANED, Listing
+
+CALL_TIMEOUT_S: Final = 30.0
+ANY_POD: Final = {
+    "apiVersion": "v1",
+    "kind": "Pod",
+    "metadata": {"name": "any", "namespace": "default"},
+    "spec": {"containers": [{"name": "any"}]},
+}
+
+
+class Disk(NamedTuple):
+    """A node's disk, and the bytes that a restore may write to it."""
+
+    device: int
+    spare_bytes: int
+
+
+class Placer:
+    """Places one group after another. The pods and volumes of each count for the later groups."""
+
+    def __init__(self, client: AsyncClient, listing: Listing, lost_node: str, bound_claims: Container[str]) -> None:
+        self._client = client
+        self._listing = listing
+        self._lost_node = lost_node
+        self._bound_claims = bound_claims
+        self._assumed: list[scheduling_pb2.FitRequest.Assumed] = []
+        self._promised = Counter[tuple[str, int]]()  # bytes, by node and device
+
+    async def place(self, group: Group, sizes: Mapping[str, int]) -> str:
+        """Return a group's node. `sizes` has the bytes that each claim needs. Raises ApiError, BackupError."""
+        pods, nodes = await self._schedulable(group)
+        if started := next((claim.moved_to for claim in group.claims if claim.moved_to), ""):
+            if started not in nodes:
+                raise BackupError(f"its pod's other volumes are on {started} already, where the pod does not fit")
+            nodes = [started]
+        attempted = {annotations_of(claim.volume).get(RESTORED_TO) for claim in group.claims}
+        obstacles = []
+        for node in sorted(nodes, key=lambda node: node not in attempted):
+            try:
+                self._check_unoccupied(group, node)
+                self._promised += await self._check_room(group, sizes, node)
+            except BackupError as error:
+                obstacles.append(str(error))
+                continue
+            self._assumed += [scheduling_pb2.FitRequest.Assumed(pod=pod, node=node) for pod in pods]
+            return node
+        raise BackupError(f"no node can take its volume: {'; '.join(obstacles)}")
+
+    async def _schedulable(self, group: Group) -> tuple[list[bytes], list[str]]:
+        """Return the pods that will run, and the nodes that fit them.
+
+        A pod without a controller is deleted, so its requirements count only if a node meets them.
+        """
+        controlled = [pod for pod in group.pods if controller_of(pod)]
+        for choice in (group.pods, controlled):
+            pods = [self._without_claims(pod, group) for pod in choice or [ANY_POD]]
+            request = scheduling_pb2.FitRequest(pods=pods, assumed=self._assumed, lost_node=self._lost_node)
+            fit = await self._client.transport.unary("Scheduling", "Fit", request, timeout=CALL_TIMEOUT_S)
+            if fit.nodes:
+                return pods, list(fit.nodes)
+        subject = f"its pod {controlled[0]['metadata']['name']}" if controlled else "a pod"
+        raise BackupError(
+            f"{subject} cannot be scheduled on another node: {fit.refused.rstrip('.')}. Add a node, or change the workload"
+        )
+
+    def _without_claims(self, pod: Document, group: Group) -> bytes:
+        """Return a pod's JSON without the claims that move, and without those that have no volume yet."""
+        moving = {claim.key for claim in group.claims}
+        volumes = []
+        for volume in pod["spec"].get("volumes", ()):
+            key = f"{pod['metadata']['namespace']}/{volume.get('persistentVolumeClaim', {}).get('claimName')}"
+            if key in self._bound_claims and key not in moving:
+                volumes.append(volume)
+        return json.dumps(pod | {"spec": pod["spec"] | {"volumes": volumes}}).encode()
+
+    def _check_unoccupied(self, group: Group, node: str) -> None:
+        """Raise BackupError if a node has, or may have, other data where the volumes would go."""
+        if reason := self._listing.unsearched.get(node):
+            raise BackupError(f"{node} does not answer ({reason})")
+        orphans = {copy.path: copy for copy in self._listing.on(node).volumes if copy.status == ORPHANED}
+        for claim in group.claims:
+            if claim.moved_to or claim.is_unpinned or (copy := orphans.get(_path(claim.volume))) is None:
+                continue
+            annotations = annotations_of(claim.volume)
+            is_own = annotations.get(RESTORED_TO) == node and local.COPIED_TO not in annotations
+            if not is_own or copy.document.get("uid") != "":
+                raise BackupError(f"{node} has an orphaned copy of {claim.key}, which `steer volume list` describes")
+
+    async def _check_room(self, group: Group, sizes: Mapping[str, int], node: str) -> Counter[tuple[str, int]]:
+        """Return the bytes that a group needs on each of a node's disks. Raises BackupError if they are not free."""
+        needed = Counter[tuple[str, int]]()
+        for claim in group.claims:
+            if claim.key not in sizes or (disk := await self._disk(node, _path(claim.volume))) is None:
+                continue
+            place = (node, disk.device)
+            needed[place] += sizes[claim.key]
+            if needed[place] > (free := max(0, disk.spare_bytes - self._promised[place])):
+                raise BackupError(f"{node} has room for {format_size(free)}, but needs {format_size(needed[place])}")
+        return needed
+
+    async def _disk(self, node: str, path: str) -> Disk | None:
+        """Return the disk for a volume's path, or None if the agent is too old to say. Raises BackupError."""
+        query = urlencode({"directory": str(PurePosixPath(path).parent)})
+        status, body = await nodepages.read(self._client, node, "spare", query, CALL_TIMEOUT_S)
+        if status == 404:
+            return None
+        if status != 200:
+            raise BackupError(f"{node} cannot measure its free space ({body})")
+        answer = json.loads(body)
+        return Disk(answer["device"], answer["bytes"])
+
+
+def _path(volume: Document) -> str:
+    return str(PurePosixPath(volume["spec"]["local"]["path"]))

@@ -1,0 +1,244 @@
+"""Decides what happens to each claim and pod of a dead node.
+
+A group of claims is recovered completely or not at all. If one claim is blocked, the others and their pods stay on the
+dead node, where they continue if it returns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Final
+
+from steersman import quantity
+from steersman.client import AsyncClient
+from steersman.document import Document, annotations_of
+from steersman.types import Node, Pod
+from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.backup.catalog import Backup, SavedVolume
+from steersman_cli.backup.newerdata import newer_data
+from steersman_cli.backup.noderecovery import survey as surveying
+from steersman_cli.backup.noderecovery.placing import Placer
+from steersman_cli.backup.noderecovery.repository import Repository
+from steersman_cli.backup.noderecovery.survey import Claim, Group, Objects, Survey, begun_with, claims_of
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.backup.selection import claim_key
+from steersman_cli.volumes.listing import list_volumes
+from steersman_common import localvolumes as local
+from steersman_common.savedobjects import controller_of
+from steersman_common.shell import shell_command
+from steersman_common.volumedata import is_provisioned
+from steersman_common.volumelisting import Listing
+
+UNREACHABLE: Final = "node.kubernetes.io/unreachable"
+
+
+@dataclass(slots=True)
+class GroupPlan:
+    """What happens to a group.
+
+    Attributes:
+        copies: by claim, its data in `backup`.
+        empty: the claims that start empty.
+        problems: by claim, why the group is blocked.
+    """
+
+    group: Group
+    node: str = ""
+    backup: Backup | None = None
+    copies: dict[str, SavedVolume] = field(default_factory=dict)
+    empty: set[str] = field(default_factory=set)
+    problems: dict[str, str] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def waiting(self) -> list[Claim]:
+        """The claims that are still on the dead node."""
+        return [claim for claim in self.group.claims if not claim.moved_to]
+
+    def block(self, problem: str) -> None:
+        self.problems = dict.fromkeys((claim.key for claim in self.waiting), problem)
+
+
+@dataclass(slots=True)
+class Recovery:
+    """The plan for a node."""
+
+    node: str
+    objects: Objects
+    survey: Survey
+    groups: list[GroupPlan] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def blocked_claims(self) -> set[str]:
+        return {claim.key for plan in self.groups if plan.problems for claim in plan.group.claims}
+
+    def attachments(self) -> list[Document]:
+        """The node's attachments of CSI volumes, except those of the pods that stay."""
+        blocked = self.blocked_claims
+        pods = [pod for pod in self.objects.pods if pod["spec"].get("nodeName") == self.node]
+        staying = [pod for pod in pods if claims_of(pod) & blocked or controller_of(pod).get("kind") == "DaemonSet"]
+        keys = {key for pod in staying for key in claims_of(pod)}
+        needed = {claim["spec"].get("volumeName") for claim in self.objects.claims if claim_key(claim) in keys}
+        return [
+            attachment
+            for attachment in self.objects.attachments
+            if attachment["spec"]["nodeName"] == self.node and volume_of(attachment) not in needed
+        ]
+
+
+def check_dead(node: Node | None) -> None:
+    """Raise BackupError unless a node was deleted, or the cluster has declared it lost."""
+    ready = node.condition("Ready") if node else None
+    if node is not None and (ready is None or ready.status != "Unknown"):
+        raise _alive(node.name, "is Ready" if node.ready else "is not Ready, but still sends heartbeats")
+
+
+def _alive(node: str, evidence: str) -> BackupError:
+    drain = shell_command("steer drain {} --ignore-daemonsets", node)
+    move = shell_command("steer volume move --from {}", node)
+    return BackupError(
+        f"{node} {evidence}, so its data is newer than any backup. If it has just died, repeat the command in 10 "
+        f"seconds. To empty a running node, run `{drain}`, then `{move}`"
+    )
+
+
+async def read_objects(client: AsyncClient) -> Objects:
+    async def read(*kinds: str) -> list[Document]:
+        return [document for kind in kinds for document in (await client.list(kind, "")).items]
+
+    return Objects(
+        nodes=await read("v1/Node"),
+        pods=await read("v1/Pod"),
+        claims=await read("v1/PersistentVolumeClaim"),
+        volumes=await read("v1/PersistentVolume"),
+        workloads=await read(*surveying.WORKLOADS),
+        attachments=await read("storage.k8s.io/v1/VolumeAttachment"),
+    )
+
+
+async def make_plan(client: AsyncClient, repository: Repository, request: pb.RecoverNodeRequest) -> Recovery:
+    """Plan a recovery, and change nothing. Raises ApiError, BackupError."""
+    name, objects = request.node, await read_objects(client)
+    nodes = {node.name: node for node in map(Node.from_dict, objects.nodes)}
+    survey = surveying.survey(objects, name)
+    if not survey.is_known:
+        raise BackupError(f'there is no node "{name}", and no pod or volume is left of it: see `steer get nodes`')
+    try:
+        check_dead(nodes.get(name))
+    except BackupError as error:
+        raise BackupError(". ".join([str(error), *_split_groups(survey, name)])) from None
+    listing = await list_volumes(client)
+    if name in nodes and name not in listing.unsearched:
+        raise _alive(name, "is not Ready, but its agent answers")
+    recovery = Recovery(
+        name, objects, survey, warnings=[*survey.warnings, *_check_start_empty(request, objects, survey)]
+    )
+    bound = {claim_key(claim) for claim in objects.claims if claim["spec"].get("volumeName")}
+    placer = Placer(client, listing, name, bound)
+    for group in survey.groups:
+        plan = await _choose_data(group, repository, request)
+        if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
+            try:
+                plan.node = await placer.place(group, _sizes(plan))
+            except BackupError as error:
+                plan.block(str(error))
+        recovery.groups.append(plan)
+        recovery.warnings += [*plan.warnings, *_newer_data(plan, listing)]
+    if name in nodes:
+        recovery.warnings += _tolerating_pods(recovery)
+    return recovery
+
+
+def _split_groups(survey: Survey, node: str) -> Iterator[str]:
+    for group in survey.groups:
+        moved = [claim.key for claim in group.claims if claim.moved_to]
+        if 0 < len(moved) < len(group.claims):
+            yield (
+                f"An interrupted recovery has moved {', '.join(moved)}, but not its pod's other claims, so that pod "
+                f"cannot start. To finish that recovery, switch {node} off and repeat the command"
+            )
+
+
+def _tolerating_pods(recovery: Recovery) -> Iterator[str]:
+    """Yield a warning for each pod whose replacement neither a taint nor a volume keeps off the dead node."""
+    keys = {claim.key for group in recovery.survey.groups for claim in group.claims}
+    for document in recovery.survey.pods:
+        pod = Pod.from_dict(document)
+        tolerates = any(
+            toleration.key in ("", UNREACHABLE) and toleration.effect in ("", "NoSchedule")
+            for toleration in pod.spec.tolerations
+        )
+        if tolerates and controller_of(document) and not claims_of(document) & keys:
+            yield (
+                f"pod {pod.key} tolerates unreachable nodes, so its replacement may be scheduled to {recovery.node} "
+                f"again. To prevent that, first run `{shell_command('steer delete node {}', recovery.node)}`"
+            )
+
+
+def _check_start_empty(request: pb.RecoverNodeRequest, objects: Objects, survey: Survey) -> Iterator[str]:
+    """Yield a warning for each claim that has left the node, as in a repeated command. Raises BackupError."""
+    waiting = {claim.key for group in survey.groups for claim in group.claims if not claim.moved_to}
+    for key in sorted(set(request.start_empty) - waiting):
+        if key not in map(claim_key, objects.claims):
+            choices = ", ".join(sorted(waiting)) or "none"
+            raise BackupError(f"--start-empty: there is no claim {key}. The claims on {request.node}: {choices}")
+        yield f"the claim {key} is not on {request.node}, so it keeps its data despite --start-empty"
+
+
+async def _choose_data(group: Group, repository: Repository, request: pb.RecoverNodeRequest) -> GroupPlan:
+    plan, wanted = GroupPlan(group), []
+    for claim in plan.waiting:
+        if not is_provisioned(claim.volume) and not (claim.is_unpinned and claim.key in request.start_empty):
+            plan.problems[claim.key] = _foreign_volume_problem(claim, request.node)
+        elif claim.key in request.start_empty:
+            plan.empty.add(claim.key)
+        else:
+            wanted.append(claim)
+    if not wanted:
+        return plan
+    copies = await asyncio.to_thread(repository.choose, wanted, request.node, begun_with(group))
+    plan.backup, plan.copies, plan.warnings = copies.backup, copies.volumes, copies.warnings
+    for key, problem in copies.problems.items():
+        plan.problems[key] = f"{problem}. To continue without its data, add {shell_command('--start-empty {}', key)}"
+    for key in plan.copies:
+        if plan.backup and request.backups.get(key, plan.backup.manifest.id) != plan.backup.manifest.id:
+            plan.problems[key] = (
+                f"its best copy is now in backup {plan.backup.manifest.id}, which you have not confirmed"
+            )
+    return plan
+
+
+def _foreign_volume_problem(claim: Claim, node: str) -> str:
+    spec, name = claim.volume["spec"], claim.volume["metadata"]["name"]
+    source = spec.get("local") or spec.get("hostPath")
+    if source is None:
+        return f"its volume {name} is tied to {node}, and backups do not include it. Restore it with its driver's tools"
+    problem = f"its volume {name} was made by hand, so no backup has its files in {source['path']}"
+    if claim.is_unpinned:
+        flag = shell_command("--start-empty {}", claim.key)
+        return f"{problem}. To start its pod with whatever another node has in that directory, add {flag}"
+    return f"{problem}. Bring {node} back, or put the files on another node and create the volume and the claim again"
+
+
+def _sizes(plan: GroupPlan) -> dict[str, int]:
+    """Return the disk space that each claim needs at once."""
+    sizes = {}
+    for claim in plan.waiting:
+        if annotations_of(claim.volume).get(local.SIZE) == local.RESERVED:
+            sizes[claim.key] = quantity.units(str(claim.volume["spec"]["capacity"]["storage"]))
+        elif claim.key in plan.copies:
+            sizes[claim.key] = plan.copies[claim.key].part.size
+    return sizes
+
+
+def _newer_data(plan: GroupPlan, listing: Listing) -> Iterator[str]:
+    if plan.backup is not None:
+        for key in plan.copies:
+            yield from newer_data(plan.backup, listing, *key.split("/"))
+
+
+def volume_of(attachment: Document) -> str:
+    return str(attachment["spec"]["source"].get("persistentVolumeName") or attachment["metadata"]["name"])
