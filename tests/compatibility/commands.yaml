@@ -1450,6 +1450,16 @@ steer monitoring install -o: {takes: choice, choices: [text, json, yaml], defaul
 steer monitoring status: {does: command}
 steer monitoring status --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring status -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer node: {does: group}
+steer node recover: {does: command}
+steer node recover --dry-run: {takes: nothing}
+steer node recover --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer node recover --start-empty: {takes: text, repeatable: true}
+steer node recover --timeout: {takes: duration, default: 2m}
+steer node recover --yes: {takes: nothing}
+steer node recover -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer node recover -y: {takes: nothing}
+steer node recover <1>: {takes: text, required: true}
 steer package: {does: group}
 steer package del: {does: command}
 steer package del --cascade: {takes: choice, choices: [background, foreground, orphan], default: background}

@@ -157,10 +157,12 @@ steersman.v1.BackupCredentials.s3_secret_access_key: 3 string
 steersman.v1.BackupCredentials.ssh_key: 6 bytes
 steersman.v1.BackupCredentials.ssh_known_hosts: 7 bytes
 steersman.v1.BackupJob.credentials: 2 steersman.v1.BackupCredentials
+steersman.v1.BackupJob.recovery: 3 steersman.v1.RecoverNodeRequest
 steersman.v1.BackupJob.status: 1 steersman.v1.BackupScheduleStatus
 steersman.v1.BackupJobResult.backup: 3 string
 steersman.v1.BackupJobResult.error: 1 string
 steersman.v1.BackupJobResult.prune_error: 4 string
+steersman.v1.BackupJobResult.recovery: 6 steersman.v1.NodeRecoveryPlan
 steersman.v1.BackupJobResult.repository_id: 2 string
 steersman.v1.BackupJobResult.warnings: 5 repeated string
 steersman.v1.BackupSchedule.cluster_name: 5 string
@@ -248,11 +250,13 @@ steersman.v1.Cluster/DeleteBackupSchedule: steersman.v1.BackupScheduleRequest ->
 steersman.v1.Cluster/EnableIpv6: steersman.v1.Ipv6Ranges -> steersman.v1.Ipv6Ranges
 steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
 steersman.v1.Cluster/GetBackupSchedule: steersman.v1.BackupScheduleRequest -> steersman.v1.BackupScheduleStatus
+steersman.v1.Cluster/GetNodeRecovery: steersman.v1.GetNodeRecoveryRequest -> steersman.v1.NodeRecovery
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
 steersman.v1.Cluster/ListPodRanges: steersman.v1.ListPodRangesRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/ListUsers: steersman.v1.ListUsersRequest -> steersman.v1.ListUsersResponse
 steersman.v1.Cluster/Members: steersman.v1.MembersRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/PromoteMember: steersman.v1.PromoteMemberRequest -> steersman.v1.MembersResponse
+steersman.v1.Cluster/RecoverNode: steersman.v1.RecoverNodeRequest -> steersman.v1.NodeRecovery
 steersman.v1.Cluster/RemoveMember: steersman.v1.RemoveMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/RemovePodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/RevokeJoinToken: steersman.v1.RevokeJoinTokenRequest -> steersman.v1.RevokeJoinTokenResponse
@@ -339,6 +343,13 @@ steersman.v1.ExportKeysResponse.files: 1 repeated steersman.v1.ExportKeysRespons
 steersman.v1.FieldChange.after: 3 string
 steersman.v1.FieldChange.before: 2 string
 steersman.v1.FieldChange.path: 1 string
+steersman.v1.FitRequest.Assumed.node: 2 string
+steersman.v1.FitRequest.Assumed.pod: 1 bytes
+steersman.v1.FitRequest.assumed: 2 repeated steersman.v1.FitRequest.Assumed
+steersman.v1.FitRequest.lost_node: 3 string
+steersman.v1.FitRequest.pods: 1 repeated bytes
+steersman.v1.FitResponse.nodes: 1 repeated string
+steersman.v1.FitResponse.refused: 2 string
 steersman.v1.Forecast.Move.new: 2 steersman.v1.Forecast.Thing
 steersman.v1.Forecast.Move.old: 1 steersman.v1.Forecast.Thing
 steersman.v1.Forecast.Thing.api_version: 1 string
@@ -371,6 +382,8 @@ steersman.v1.GatewayMessage.open_stream: 5 steersman.v1.OpenStream
 steersman.v1.GatewayMessage.packed_changes: 7 bytes
 steersman.v1.GatewayMessage.status_ack: 4 steersman.v1.StatusAck
 steersman.v1.GatewayMessage.welcome: 1 steersman.v1.Welcome
+steersman.v1.GetNodeRecoveryRequest.id: 1 string
+steersman.v1.GetNodeRecoveryRequest.known_steps: 2 uint32
 steersman.v1.GetRequest.as_table: 6 bool
 steersman.v1.GetRequest.at: 7 string
 steersman.v1.GetRequest.name: 3 string
@@ -551,6 +564,31 @@ steersman.v1.NodeGateway/Renew: steersman.v1.RenewRequest -> steersman.v1.JoinRe
 steersman.v1.NodeGateway/ServingCertificate: steersman.v1.RenewRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeGateway/Session: stream steersman.v1.AgentMessage -> stream steersman.v1.GatewayMessage
 steersman.v1.NodeGateway/Stream: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
+steersman.v1.NodeRecovery.Step.text: 1 string
+steersman.v1.NodeRecovery.Step.total_bytes: 3 uint64
+steersman.v1.NodeRecovery.Step.warning: 2 bool
+steersman.v1.NodeRecovery.done_bytes: 2 uint64
+steersman.v1.NodeRecovery.result: 3 steersman.v1.BackupJobResult
+steersman.v1.NodeRecovery.steps: 1 repeated steersman.v1.NodeRecovery.Step
+steersman.v1.NodeRecoveryPlan.Claim.action: 2 string
+steersman.v1.NodeRecoveryPlan.Claim.backup: 4 string
+steersman.v1.NodeRecoveryPlan.Claim.backup_time: 5 string
+steersman.v1.NodeRecoveryPlan.Claim.live_reason: 6 string
+steersman.v1.NodeRecoveryPlan.Claim.name: 1 string
+steersman.v1.NodeRecoveryPlan.Claim.node: 3 string
+steersman.v1.NodeRecoveryPlan.Claim.problem: 7 string
+steersman.v1.NodeRecoveryPlan.Pod.action: 2 string
+steersman.v1.NodeRecoveryPlan.Pod.name: 1 string
+steersman.v1.NodeRecoveryPlan.Workload.name: 2 string
+steersman.v1.NodeRecoveryPlan.Workload.namespace: 1 string
+steersman.v1.NodeRecoveryPlan.Workload.pods: 4 uint32
+steersman.v1.NodeRecoveryPlan.Workload.uid: 3 string
+steersman.v1.NodeRecoveryPlan.attachments: 3 repeated string
+steersman.v1.NodeRecoveryPlan.claims: 1 repeated steersman.v1.NodeRecoveryPlan.Claim
+steersman.v1.NodeRecoveryPlan.node_exists: 6 bool
+steersman.v1.NodeRecoveryPlan.pods: 2 repeated steersman.v1.NodeRecoveryPlan.Pod
+steersman.v1.NodeRecoveryPlan.warnings: 5 repeated string
+steersman.v1.NodeRecoveryPlan.workloads: 4 repeated steersman.v1.NodeRecoveryPlan.Workload
 steersman.v1.Object.api_version: 1 string
 steersman.v1.Object.cause: 8 steersman.v1.Cause
 steersman.v1.Object.json: 7 bytes
@@ -647,6 +685,13 @@ steersman.v1.PrepareJoinResponse.members: 2 repeated string
 steersman.v1.PrepareJoinResponse.settings: 3 bytes
 steersman.v1.PrepareJoinResponse.time: 5 string
 steersman.v1.PromoteMemberRequest.name: 1 string
+steersman.v1.RecoverNodeRequest.BackupsEntry.key: 1 string
+steersman.v1.RecoverNodeRequest.BackupsEntry.value: 2 string
+steersman.v1.RecoverNodeRequest.backups: 5 repeated steersman.v1.RecoverNodeRequest.BackupsEntry
+steersman.v1.RecoverNodeRequest.dry_run: 3 bool
+steersman.v1.RecoverNodeRequest.id: 1 string
+steersman.v1.RecoverNodeRequest.node: 2 string
+steersman.v1.RecoverNodeRequest.start_empty: 4 repeated string
 steersman.v1.RemoveMemberRequest.name: 1 string
 steersman.v1.RenewExpiredRequest.certificate_pem: 1 bytes
 steersman.v1.RenewExpiredRequest.csr_pem: 2 bytes
@@ -669,6 +714,7 @@ steersman.v1.RevokeUserRequest.name: 1 string
 steersman.v1.RevokeUserRequest.only_pem: 2 bytes
 steersman.v1.RevokeUserResponse.known: 1 bool
 steersman.v1.Scheduling/Bind: steersman.v1.BindRequest -> steersman.v1.BindResponse
+steersman.v1.Scheduling/Fit: steersman.v1.FitRequest -> steersman.v1.FitResponse
 steersman.v1.Scheduling/Offers: steersman.v1.OffersRequest -> steersman.v1.OffersResponse
 steersman.v1.SchemaRequest.type: 1 steersman.v1.Type
 steersman.v1.SchemaResponse.kind: 1 steersman.v1.KindInfo

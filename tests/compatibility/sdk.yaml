@@ -610,10 +610,13 @@ steersman.localvolumes.IMAGE: value
 steersman.localvolumes.JOURNAL: value
 steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
 steersman.localvolumes.LAYOUT: value
+steersman.localvolumes.LEFT_ON: value
 steersman.localvolumes.LOSS_ACCEPTED: value
 steersman.localvolumes.MOVED_FROM: value
 steersman.localvolumes.MOVING_TO: value
 steersman.localvolumes.NO_DISK: value
+steersman.localvolumes.OTHER_COPY: value
+steersman.localvolumes.OTHER_COPY_FOUND: value
 steersman.localvolumes.PROBLEM: value
 steersman.localvolumes.PROBLEMS: value
 steersman.localvolumes.PROBLEM_MESSAGE: value
