@@ -348,6 +348,7 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
     type=click.Path(path_type=Path),
     help="File with an AdmissionConfiguration that sets PodSecurity defaults and exemptions.",
 )
+@click.option("--lab-node-path", "lab_node_paths", multiple=True, envvar="STEERSMAN_LAB_NODE_PATHS", hidden=True)
 @click.option(
     "--autoscaler-sync-period",
     default="15s",

@@ -49,6 +49,22 @@ EVICTION = {
     "imagefs.available<50Mi,imagefs.inodesFree<1000,pid.available<100",
     "STEERSMAN_EVICTION_PRESSURE_TRANSITION_PERIOD": "10s",
 }
+# The paths that each node has for itself. All others are the user's, and members warn when pods can write to them.
+NODE_PATHS = (
+    "/etc/hostname",
+    "/etc/hosts",
+    "/etc/resolv.conf",
+    "/etc/steersman",
+    "/proc",
+    "/run",
+    "/var/lib/containerd",
+    "/var/lib/kubelet",
+    "/var/lib/steersman",
+    "/var/log/containers",
+    "/var/log/pods",
+    "/var/log/steersman",
+    "/var/run",
+)
 CONTAINERD_CONFIG = """\
 version = 2
 root = "/var/lib/containerd"
@@ -133,7 +149,13 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             argv += ["--autoscaler-metrics", monitoring.METRICS]
         if topology.store == "etcd":
             argv += etcd.member_flags(topology, host)
-        control = service("control", *argv, *topology.control_flags, HOME=restrictions.DATA_DIRECTORY)
+        control = service(
+            "control",
+            *argv,
+            *topology.control_flags,
+            HOME=restrictions.DATA_DIRECTORY,
+            STEERSMAN_LAB_NODE_PATHS=" ".join(NODE_PATHS),  # a variable, which an older member ignores
+        )
         if not restrictions.obstacle(topology.control_flags):
             control["restrictions"] = restrictions.for_member(PKI)
         if topology.store == "etcd" and host in founders:

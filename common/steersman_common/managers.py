@@ -6,6 +6,8 @@ from typing import Any, Final, NamedTuple
 
 from steersman_common.savedobjects import controller_of
 
+COMPOSE_PROJECT: Final = "compose.steersman.io/project"  # a label
+
 
 class Manager(NamedTuple):
     """A manager's name, the place where users make lasting changes, and when it reverts other changes."""
@@ -13,6 +15,7 @@ class Manager(NamedTuple):
     name: str
     source: str = "that object"
     when: str = ""
+    syncs_git: bool = False  # it applies and prunes objects without being asked
 
     @property
     def warning(self) -> str:
@@ -22,11 +25,13 @@ class Manager(NamedTuple):
 
 # By the label or annotation that the tool sets. A tool comes before the tools that it runs.
 TOOLS: Final = {
-    "argocd.argoproj.io/tracking-id": Manager("Argo CD application", "its Git repository", "at its next sync"),
-    "kustomize.toolkit.fluxcd.io/name": Manager("Flux Kustomization", "its Git repository"),
-    "helm.toolkit.fluxcd.io/name": Manager("Flux HelmRelease", "its values", "by its next upgrade"),
+    "argocd.argoproj.io/tracking-id": Manager(
+        "Argo CD application", "its Git repository", "at its next sync", syncs_git=True
+    ),
+    "kustomize.toolkit.fluxcd.io/name": Manager("Flux Kustomization", "its Git repository", syncs_git=True),
+    "helm.toolkit.fluxcd.io/name": Manager("Flux HelmRelease", "its values", "by its next upgrade", syncs_git=True),
     "meta.helm.sh/release-name": Manager("Helm release", "its values or chart, and upgrade it", "at its next upgrade"),
-    "compose.steersman.io/project": Manager(
+    COMPOSE_PROJECT: Manager(
         "Compose project", "its Compose file, and run `steer compose up`", "when it is next updated"
     ),
 }
@@ -42,3 +47,9 @@ def manager_of(document: dict[str, Any]) -> Manager | None:
         if key in marks:
             return tool._replace(name=f"{tool.name} {marks[key].partition(':')[0]}")
     return None
+
+
+def git_manager_of(document: dict[str, Any]) -> Manager | None:
+    """Return the object's manager if that is Argo CD or Flux."""
+    manager = manager_of(document)
+    return manager if manager is not None and manager.syncs_git else None

@@ -24,6 +24,7 @@ from control.admission import (
     foreignsettings,
     imagequota,
     ingressannotations,
+    labpaths,
     limitranger,
     namespacelifecycle,
     noderestriction,
@@ -79,6 +80,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     podsecurity.admit,
     agentversions.validate,
     sysctls.validate,
+    labpaths.validate,
     podresize.validate,
     externalips.validate,
     ingressannotations.validate,
@@ -122,6 +124,9 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     ),
     agentversions.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
     sysctls.validate: frozenset((_PODS, *((plural, group) for group, plural in podsecurity.TEMPLATES))),
+    labpaths.validate: frozenset(
+        (_PODS, ("persistentvolumes", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
+    ),
     podsecurity.admit: frozenset(
         (_PODS, ("namespaces", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
     ),

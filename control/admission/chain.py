@@ -121,6 +121,7 @@ class Config:
     pod_security: PodSecurityConfig = field(default_factory=PodSecurityConfig)
     service_accounts: bool = False  # whether each pod needs an existing ServiceAccount and gets its token
     deny_external_ips: bool = False
+    lab_node_paths: tuple[str, ...] = ()  # in a lab, the paths that nodes do not share with the user's machine
 
 
 def _find_nothing(_kind: str, _namespace: str, _name: str) -> Mapping[str, Any] | None:

@@ -194,6 +194,7 @@ class Member:
             service_accounts=True,
             pod_security=startup.pod_security(config),
             deny_external_ips=config.profile.deny_external_ips,
+            lab_node_paths=config.lab_node_paths,
         )
         self.context = ApiContext(
             self.store,

@@ -19,6 +19,7 @@ from control.admission import (
     agentversions,
     applicable_steps,
     foreignsettings,
+    labpaths,
     namespacelifecycle,
     noderestriction,
     podsecurity,
@@ -48,6 +49,7 @@ def test_a_request_is_put_only_before_steps_that_have_something_to_decide() -> N
         podsecurity.admit,
         agentversions.validate,
         sysctls.validate,
+        labpaths.validate,
         foreignsettings.validate,
     )
 
