@@ -19,7 +19,7 @@ from steersman.types import Namespace
 from steersman.types.meta import KubeObject, View
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.durations import human_duration, parse_duration
-from steersman_common.localvolumes import FINALIZER, is_local
+from steersman_common.localvolumes import FINALIZER, PROVISIONED_BY, is_local
 from steersman_common.shell import shell_command
 
 if TYPE_CHECKING:
@@ -105,9 +105,19 @@ def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settin
     return _configured_period(volume, storage_class, settings) or 0.0
 
 
+def has_provisioner(volume: PersistentVolume) -> bool:
+    """Whether a provisioner or a driver acts on the volume's reclaim policy. Nothing erases a hand-made volume."""
+    return volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
+
+
+def keeps_data(volume: PersistentVolume) -> bool:
+    """Whether a volume's data stays where it is when its claim is deleted."""
+    return volume.spec.persistent_volume_reclaim_policy != "Delete" or not has_provisioner(volume)
+
+
 def fate_of(volume: PersistentVolume, period_s: float) -> str:
     """Say what happens to a claim's data when the claim is deleted."""
-    if volume.spec.persistent_volume_reclaim_policy == "Retain":
+    if keeps_data(volume):
         return f"its data stays in the released volume {volume.name}"
     return f"its data goes to the trash for up to {human_duration(period_s)}" if period_s else "its data is erased"
 

@@ -32,7 +32,7 @@ from steersman_common.localvolumes import (
     PROVISIONED_BY,
     is_local,
 )
-from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD
+from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, has_provisioner
 
 
 def reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:
@@ -110,8 +110,7 @@ def _record_for_trash(volume: PersistentVolume, view: View, plan: Plan) -> None:
 
 def _needs_manual_reclaim(volume: PersistentVolume) -> bool:
     """Return whether a volume should be recycled or deleted, but has no provisioner or driver to do it."""
-    has_provisioner = volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
-    return volume.spec.persistent_volume_reclaim_policy != "Retain" and not has_provisioner
+    return volume.spec.persistent_volume_reclaim_policy != "Retain" and not has_provisioner(volume)
 
 
 def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Plan) -> None:

@@ -113,6 +113,9 @@ def _reconnect(
         return
     if trashed and trashed.now:
         yield from _from_trash(view, entry, claim, trashed, namespace if may_patch(trashed) else None)
+    elif timeline and (volume is None or volume.deleting) and _has_kept_data(timeline):
+        command = shell_command("steer undo pv/{}", name)
+        yield entry.with_step(error=f"its volume has been deleted, but not erased. It stays Pending until: {command}")
     elif timeline is None or volume is None or claim_ref is None:
         yield _without_data(entry, f"volume {name} has been erased")
     elif (claim_ref.namespace, claim_ref.name) != (claim.namespace, claim.name):
@@ -122,7 +125,7 @@ def _reconnect(
     elif _trash_period(view, volume):
         if namespace is not None:
             yield entry.with_step(conflicts=("its volume is still being moved to the trash: try again",))
-    elif volume.deleting or volume.spec.persistent_volume_reclaim_policy == "Delete":
+    elif not trash.keeps_data(volume):
         yield _without_data(entry, f"volume {name} is being erased")
     elif may_patch(timeline) and timeline.key not in plan:
         if volume.spec.local is not None and (error := _node_error(view, node_of(volume))):
@@ -134,6 +137,12 @@ def _reconnect(
         yield entry.with_step(
             error=f"its data was retained, but it stays Pending until an administrator runs: {command}"
         )
+
+
+def _has_kept_data(volume: Timeline) -> bool:
+    """Return whether the deletion of a PersistentVolume has left its data in place."""
+    last_version = next(filter(None, (version.after for version in reversed(volume.versions))), None)
+    return last_version is not None and trash.keeps_data(PersistentVolume.from_dict(last_version))
 
 
 def _from_trash(

@@ -141,6 +141,36 @@ async def test_a_claim_gets_its_volume_back_or_the_undo_fails(
         assert result.done or "steer backup restore --claim default/rows-db-0" in str(result)
 
 
+async def add_hand_made_volume(world: UndoCluster, policy: str) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/srv/rows"}}
+    await world.apply(manifest("PersistentVolume", "disk", spec=spec | {"persistentVolumeReclaimPolicy": policy}))
+    await world.apply(manifest("PersistentVolumeClaim", "rows", spec=CLAIM | {"storageClassName": ""}))
+
+
+@pytest.mark.parametrize("policy", ["Delete", "Recycle", "Retain"])
+@simulated
+async def test_a_claim_gets_its_hand_made_volume_back_with_any_policy(world: UndoCluster, policy: str) -> None:
+    await add_hand_made_volume(world, policy)
+    (loss,) = (await world.undo(named(CLAIMS, "default/rows"), dry_run=True)).losses
+    assert "stays in the released volume disk" in loss.reason
+    result = await world.undo(await world.delete(CLAIMS, "rows"))
+    assert result.done, result
+    assert (await world.get(CLAIMS, "rows"))["status"]["phase"] == "Bound"
+
+
+@simulated
+async def test_a_deleted_hand_made_volume_is_not_called_erased(world: UndoCluster) -> None:
+    await add_hand_made_volume(world, "Delete")
+    claim_deletion, volume_deletion = (
+        await world.delete(CLAIMS, "rows"),
+        await world.delete("persistentvolumes", "disk"),
+    )
+    (step,) = (await world.undo(claim_deletion)).steps
+    assert "steer undo pv/disk" in step.error
+    assert (await world.undo(volume_deletion)).done
+    assert (await world.get(CLAIMS, "rows"))["status"]["phase"] == "Bound"
+
+
 @simulated
 async def test_an_expanded_claim_does_not_leave_its_apply_half_undone(world: UndoCluster) -> None:
     await add_storage(world)
