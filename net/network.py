@@ -78,7 +78,7 @@ class PodNetwork:
             if self._running and self._links.attachments:
                 raise NetworkError(
                     f"this node uses the pod CIDR {self._links.pod_cidr} and has {len(self._links.attachments)} pods "
-                    f"attached: drain it before changing the CIDR to {pod_cidr}"
+                    f"attached: it changes to {pod_cidr} when they are detached"
                 )
             if self._running:
                 await self._halt()

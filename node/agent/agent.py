@@ -238,6 +238,8 @@ class Agent:
         parts.checkpoint.save_confinement(by_default=welcome.confine_by_default)
         network = parts.data_plane.network
         await network.set_ranges(network_record(welcome, network.facts))
+        for worker in parts.workers.values():
+            worker.check_address()
         parts.data_plane.set_revoked(revoked=False)
         parts.data_plane.mesh.follow_ca(welcome.ca_pem)
         parts.fencer.save_lease()

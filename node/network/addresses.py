@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_address
+
 from net.ipam import Ipam
 from node.pods.host import NoAddressError
 
@@ -32,6 +34,11 @@ class AddressBook:
             addresses.append(allocation.address)
         self.adopt(uid, *addresses)
         return self._used[uid]
+
+    def is_outside(self, address: str) -> bool:
+        """Return whether the node's pod CIDR of the address's family is known, and does not contain the address."""
+        parsed = ip_address(address)
+        return any(parsed.version == ipam.network.version and parsed not in ipam.network for ipam in self._ranges)
 
     def get(self, uid: str) -> tuple[str, ...]:
         """Return the addresses of a pod."""

@@ -23,7 +23,7 @@ from node.network.balancers import NodeBalancers
 from node.network.mesh import NamespaceLinks
 from node.network.networkhealth import NetworkHealth
 from node.pods.checkpoint import Checkpoint, NetworkRecord
-from node.pods.host import ClusterFacts
+from node.pods.host import ClusterFacts, NoAddressError
 from node.state.assignments import Assignments
 from steersman.types.core import ContainerPort
 from steersman.v1 import node_pb2
@@ -126,6 +126,7 @@ class Networking:
         self._changed = changed  # called when `problem` may have changed
         self._sleep = sleep
         self._network: PodNetworking | None = None
+        self._started_cidr = ""  # the network stays on an earlier pod CIDR until its pods have left
         self._outdated = asyncio.Event()
         self._view_numbers = itertools.count(1)
         self._changes = self._applied = 0  # the numbers of requested and applied changes
@@ -169,11 +170,12 @@ class Networking:
                 await self._network.set_ranges(facts.added_cidrs, None)
             await self._network.protect(facts.protection)  # first, so that no packet is sent unprotected
             await self._network.set_ranges(facts.added_cidrs, facts.dual_stack)
+            self._addresses.serve(*facts.pod_cidrs)  # first, so that the pods of an earlier range leave it
             await self._network.start(facts.pod_cidr)
+            self._started_cidr = facts.pod_cidr
             self.encryption = await self._network.protect(facts.protection)
             if facts.protection.encrypt:
                 self._encrypting.set()
-            self._addresses.serve(*facts.pod_cidrs)
             for cidr in facts.pod_cidrs:  # the proxy uses its own namespace for the host's clients
                 self._link(gateway(cidr), "/proc/self/ns/net")
         except Exception as error:
@@ -223,6 +225,8 @@ class Networking:
     ) -> None:
         if self._network is None:
             raise RuntimeError("the pod network is not set up yet")
+        if self.facts is not None and self._started_cidr != self.facts.pod_cidr:
+            raise NoAddressError(f"the pod network does not use the pod CIDR {self.facts.pod_cidr} yet")
         # Apply NetworkPolicies first, so that they cover the pod's first packet.
         await self._network.apply_policies(self._policies())
         await self._network.attach(pod_uid, netns_path, ip, ports, second_ip)

@@ -20,7 +20,9 @@ from node.volumes.interface import VolumeError
 from steersman.types.core import Container
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar, outcome
-from steersman_common.kubelet.state import ContainerLocal, Terminated, Waiting
+from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+
+UNSUPERVISED_CHECK_S = 2.0  # how long a dead container can stay Ready while its pod cannot be set up
 
 
 class ContainerGroup:
@@ -50,6 +52,28 @@ class ContainerGroup:
                 restart.cancel()
             if not self._pod.local.restarting:
                 return sequence.result()
+
+    # --- before `run` ---
+
+    async def record_exits(self) -> None:
+        """Record the end of each container that the checkpoint calls running, but that has exited or is lost."""
+        spec, local = self._pod.pod.spec, self._pod.local
+        for container in (*spec.containers, *spec.init_containers, *spec.ephemeral_containers):
+            state = local.find(container.name)
+            if state is None or not isinstance(state.state, Running):
+                continue
+            if container.name in local.ephemeral:
+                worker = ContainerWorker(self._pod, container, state, init=False, ephemeral=True)
+            else:
+                worker = self._worker(container, init=container.name in local.init)
+            await worker.record_exit()
+
+    async def follow_exits(self) -> None:
+        """Keep recording the exits of the previous agent's containers, while the pod's setup delays `run`."""
+        while any(isinstance(container.state, Running) for container in self._pod.local.every()):
+            await self._pod.host.sleep(UNSUPERVISED_CHECK_S)
+            with suppress(rt.RuntimeFailure):
+                await self.record_exits()
 
     # --- starting ---
 

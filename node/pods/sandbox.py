@@ -12,6 +12,7 @@ from typing import Final
 
 from node.host import sysctls
 from node.host.isolation import in_thread
+from node.pods import readdressing
 from node.pods.bounds import bounds
 from node.pods.context import PodContext, Stopping
 from node.podspec import etcfiles
@@ -40,6 +41,8 @@ async def set_up(context: PodContext) -> None:
         )
     own_network = not pod.spec.host_network
     interface_sysctls = [(name, value) for name, value in sysctls.requested(pod) if sysctls.needs_interface(name)]
+    if readdressing.is_needed(context):
+        await readdressing.leave_old_range(context)
     if own_network and not local.ip:
         local.ip, local.second_ip = host.addresses.allocate(pod.uid)
         # Record the address before using it, so that a crash cannot leak it.
@@ -87,6 +90,8 @@ async def set_up(context: PodContext) -> None:
     _write_etc_files(context)
     phase.labels("volumes").observe(clock() - attached_at)
     local.sandbox_ready = True
+    if local.readdressed:
+        await readdressing.restart_containers(context)
 
 
 async def _await_assignments(context: PodContext) -> None:
@@ -139,7 +144,7 @@ def _write_etc_files(context: PodContext) -> None:
     contents["hostname"] = etcfiles.kernel_name(pod, cluster.cluster_domain, context.host.node.hostname) + "\n"
     for name, text in contents.items():
         path = directory / name
-        if not path.exists():
+        if not path.exists() or context.local.readdressed:
             write_atomically(path, text)
 
 

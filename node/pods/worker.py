@@ -29,7 +29,7 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.pods import admission, monitors, podlogs, sandbox, sharing, storage, unsupported
+from node.pods import admission, monitors, podlogs, readdressing, sandbox, sharing, storage, unsupported
 from node.pods.context import Stopping
 from node.pods.group import ContainerGroup
 from node.pods.host import NoAddressError, PodHost
@@ -46,7 +46,7 @@ from steersman_common.cancellation import cancel_and_wait
 from steersman_common.containeroptions import valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
-from steersman_common.kubelet.phase import outcome
+from steersman_common.kubelet.phase import has_finished, outcome
 from steersman_common.kubelet.state import ContainerLocal, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status
 
@@ -78,6 +78,7 @@ class PodWorker:
         self._containers = ContainerGroup(self, self._spawn, None if self._adopted else self._assigned_at)
         self._stop = asyncio.Event()
         self._retry_now = asyncio.Event()
+        self._range_changed = asyncio.Event()
         self._grace_deadline = 0.0  # the end of the grace period, by the monotonic clock
         self._stopping_task: asyncio.Task[None] | None = None
         self._failures = 0
@@ -137,6 +138,12 @@ class PodWorker:
         if self.sandbox is not None and not self.stopping:
             self._refresh.ask()
         self._retry_now.set()
+
+    def check_address(self) -> None:
+        """Handle a possible change of the node's pod range."""
+        if readdressing.is_needed(self):
+            self._range_changed.set()
+            self._retry_now.set()
 
     def stop(self, grace: float) -> None:
         """Stop the pod within `grace` seconds. A later call can only shorten the grace period."""
@@ -231,7 +238,7 @@ class PodWorker:
         """Set up, run and tear down the pod. Returns when only its checkpoint and logs remain on the node."""
         monitor_tasks: list[asyncio.Task[None]] = []
         try:
-            if not outcome(self.pod, self.local):  # it may have ended before the agent restarted
+            if await self._has_work():
                 rejection = await self._rejection()
                 self._resize.decide()
                 self.changed()
@@ -245,8 +252,8 @@ class PodWorker:
                 if storage.limited(self.pod):
                     monitor_tasks.append(self._spawn(monitors.enforce_storage_limits(self)))
                 with suppress(Stopping):
-                    await unsupported.wait_for_features(self, self.document)
-                    await self._set_up()
+                    await self._prepare()
+                    monitor_tasks.append(self._spawn(self._follow_pod_range()))
                     if self.host.tokens is not None and projected_tokens(self.pod):
                         monitor_tasks.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
                     if valid_options_of(self.pod).joins:
@@ -256,6 +263,33 @@ class PodWorker:
             for monitor in (*monitor_tasks, *([self._deadline] if self._deadline is not None else ())):
                 monitor.cancel()
         await self._tear_down()
+
+    async def _has_work(self) -> bool:
+        """Return whether the pod goes on. It may have ended before the agent restarted, or with a reboot."""
+        if outcome(self.pod, self.local):
+            return False
+        with suppress(rt.RuntimeFailure):  # `_prepare` tries again
+            await self._containers.record_exits()
+        return not has_finished(self.pod, self.local)
+
+    async def _prepare(self) -> None:
+        """Wait until the pod can run containers. Raises Stopping."""
+        exits = self._spawn(self._containers.follow_exits())
+        try:
+            await unsupported.wait_for_features(self, self.document)
+            await self._set_up()
+        finally:
+            exits.cancel()
+
+    async def _follow_pod_range(self) -> None:
+        """Set the sandbox up again whenever the pod's address is outside the node's range."""
+        with suppress(Stopping):
+            while True:
+                self._range_changed.clear()
+                if readdressing.is_needed(self):
+                    await self._set_up()
+                else:
+                    await self._range_changed.wait()
 
     async def _rejection(self) -> tuple[str, str] | None:
         """Return the reason and message if the pod must not start.

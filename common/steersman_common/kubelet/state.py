@@ -129,6 +129,7 @@ class PodLocal(Struct):
     sandbox_replaced: bool = False  # the host restarted, and the init containers have to prepare the new sandbox
     devices: PodDevices = field(default_factory=dict)  # from device plug-ins
     unsupported: str = ""  # why the pod is held back: it needs a feature that Steersman lacks
+    readdressed: bool = False  # the pod has a new address, and running containers may still have the old one
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

@@ -66,6 +66,8 @@ class FakePodNetwork:
         self.view: Any = None
 
     async def start(self, pod_cidr: str) -> None:
+        if self.cidr not in ("", pod_cidr) and self.attached:  # as `PodNetwork` does
+            raise OSError(f"this node uses the pod CIDR {self.cidr} and has pods attached")
         self.cidr = pod_cidr
 
     async def attach(self, pod_uid: str, netns_path: str, ip: str, _ports: Any, _second_ip: str = "") -> None:

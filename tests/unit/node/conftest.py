@@ -130,6 +130,7 @@ class Node:
 
     def __init__(self, root: Path) -> None:
         self.root = root
+        self.pod_cidr = "10.244.1.0/24"
         self.time = ManualTime()
         self.runtime = FakeRuntime(self.time.clock, images=("busybox", "nginx"))
         self.network = FakeNetwork()
@@ -142,7 +143,7 @@ class Node:
     async def boot(self) -> None:
         self.assignments = Assignments()
         self.addresses = AddressBook()
-        self.addresses.serve("10.244.1.0/24")
+        self.addresses.serve(self.pod_cidr)
         self.exits = ExitWatch(self.runtime)
         clock = self.time.clock
         self.host = PodHost(

@@ -39,6 +39,7 @@ async def test_pods_go_on_under_their_addresses_and_nothing_is_started_or_stoppe
                 )
     before = await node.runtime.containers()
     assert len(before) == 3
+    node.pod_cidr = node.checkpoint.load_network().pod_cidr
     workers = await node.restart()
     assert await node.runtime.containers() == before
     assert node.runtime.stops == []
