@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from control.insight.why.deletion import restore_in_git
 from control.insight.why.explanation import Explanation, Grade, label, listed, note
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import finding
@@ -130,7 +131,7 @@ def _changed(
     change = finding(resource, pod.namespace, use.name, writes, 0)
     findings, origin = (change,) if change is not None else (), label(use.kind, use.name)
     if writes[0].deleted and not use.optional:
-        remedy = advise("restore it", "steer undo {}", writes[0].kv.mod_revision)
+        remedy = restore_in_git(writes) or advise("restore it", "steer undo {}", writes[0].kv.mod_revision)
         deleted = note("will fail at its next start", f"{use.kind} {use.name} was deleted", remedy)
         return Outdated(replace(deleted, findings=findings, origin=origin), use.kind, {})
     before, after = _values(version_read, use.key), _values(writes[0], use.key)

@@ -19,6 +19,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types import Node, Pod
+from steersman_common.managers import git_manager_of
 from steersman_common.references import claim_names
 from steersman_common.savedobjects import controller_of
 
@@ -45,9 +46,7 @@ KNOWN_FINALIZERS: Final = {
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
     """Explain an object's deletion. `writes` is its history, newest first, starting with its removal."""
     write = deletion_request(writes)
-    last_version: Document = msgspec.json.decode(
-        next((past.kv.value for past in writes if past.kv.value), b'{"metadata":{}}')
-    )
+    last_version = _last_version(writes)
     finding = story(view, resource, namespace, name, write.kv.mod_revision)
     age, cause = view.age(write.time), ""
     conditions = conditions_of(last_version.get("status"))
@@ -62,11 +61,24 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     if successor := _successor(view, resource, namespace, last_version, write.time):
         remedy = f"use {successor}, which replaced it"
     elif is_person(write.cause.actor) and not controller_of(last_version):
-        remedy = advise("restore it", "steer undo {}", write.kv.mod_revision)
+        remedy = restore_in_git(writes) or advise("restore it", "steer undo {}", write.kv.mod_revision)
     findings = [finding] if finding is not None else []
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))
     return Explanation(grade=Grade.PAST, state=state, cause=cause, remedy=remedy, findings=tuple(findings))
+
+
+def restore_in_git(writes: Sequence[PastWrite]) -> str:
+    """Return the remedy for a deleted object that Argo CD or Flux would prune again after an undo, or else ""."""
+    manager = git_manager_of(_last_version(writes)) if writes and writes[0].deleted else None
+    return f"restore it. {manager.warning}" if manager else ""
+
+
+def _last_version(writes: Sequence[PastWrite]) -> Document:
+    document: Document = msgspec.json.decode(
+        next((past.kv.value for past in writes if past.kv.value), b'{"metadata":{}}')
+    )
+    return document
 
 
 def _preemption(view: View, deletion: PastWrite, namespace: str) -> str:

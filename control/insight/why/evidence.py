@@ -24,6 +24,7 @@ from control.insight.why import (
     timeline,
     workloads,
 )
+from control.insight.why.deletion import restore_in_git
 from control.insight.why.explanation import NOT_STARTED, Explanation, Field, Grade, context, label, several
 from control.insight.why.fixes import Advice, Fix, Remedy, in_namespace, reworded
 from control.insight.why.graph import Key
@@ -222,6 +223,8 @@ def _remedy(
             text = remedy.text if isinstance(remedy, Fix) and not is_vague else "correct the last change"
             text += ", or restore the previous template, whose pod still works"
             return in_namespace(Fix(text, target, {"spec": {"template": template}}), edit.key.namespace)
+    if edit.verb == "deleted" and (in_git := restore_in_git(view.writes(*edit.key))):
+        return f"if the deletion of {edit.key} was a mistake, {in_git}"
     if is_vague or edit.verb == "deleted":
         text = f"if the change to {edit.key} was a mistake, revert it, after this preview"
         return Fix(text, target, namespace=edit.key.namespace, command=f"steer undo {edit.revision} --dry-run")

@@ -10,6 +10,7 @@ from typing import Final
 
 from control.insight.why import graph, spelling
 from control.insight.why.configuration import entries
+from control.insight.why.deletion import restore_in_git
 from control.insight.why.errors import words
 from control.insight.why.explanation import Explanation, Field, label, listed, waiting, wrong
 from control.insight.why.fixes import Fix
@@ -31,7 +32,8 @@ def of_pod(view: View, pod: Pod, workload: str, error: str) -> Explanation | Non
         if view.is_missing(kind, pod.namespace, name):
             cause, similar = absence(view, kind, pod.namespace, name), _similar(view, target)
             fix = _respelled(view, pod, workload, kind, name, similar) or Fix("create it, or change the name", workload)
-            return replace(wrong("cannot start", cause, fix, Field(field)), origin=label(kind, name))
+            remedy = restore_in_git(view.writes(*target)) or fix
+            return replace(wrong("cannot start", cause, remedy, Field(field)), origin=label(kind, name))
         document = view.get(kind, pod.namespace, name)
         for key in (item["key"] for item in source.get("items") or [source] if "key" in item):
             if document is not None and key not in (keys := sorted(entries(document))):
