@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -44,6 +44,7 @@ BINDING_ANNOTATIONS: Final = (
     HELD,
 )
 FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
+KEEP_STATUS: Final = "steersman.io/keep-status"  # annotation: create the custom resource with its `status`
 RESTORE_MANAGER: Final = "steer-restore"  # the field manager of a restore's writes
 JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
 
@@ -60,16 +61,24 @@ def restorable(objects: Sequence[Document], namespace: str) -> list[Document]:
         if not _is_transient(document)
         and not (core_kind(document) == "Endpoints" and document["metadata"]["name"] in with_selector)
     ]
-    by_uid = {document["metadata"]["uid"]: document for document in selected}
+    owners = {document["metadata"]["uid"]: owner_uids(document) for document in selected}
 
     def position(document: Document) -> tuple[int, int]:
-        # Sort by kind, and then put the objects with the most direct and indirect owners first.
-        ancestors, owners = set[str](), {document["metadata"]["uid"]}
-        while owners := {owner for uid in owners & by_uid.keys() for owner in owner_uids(by_uid[uid])} - ancestors:
-            ancestors |= owners
-        return ORDER.index(kind) if (kind := core_kind(document)) in ORDER else len(ORDER), -len(ancestors)
+        stage = ORDER.index(kind) if (kind := core_kind(document)) in ORDER else len(ORDER)
+        return stage, dependents_first(document["metadata"]["uid"], owners)
 
     return sorted(selected, key=position)
+
+
+def dependents_first(uid: str, owners: Mapping[str, Iterable[str]]) -> int:
+    """A sort key that puts objects before their owners, whose operators would otherwise create empty replacements.
+
+    `owners` has the UIDs of each object's owners, by its own UID.
+    """
+    ancestors, generation = set[str](), {uid}
+    while generation := {owner for dependent in generation for owner in owners.get(dependent, ())} - ancestors:
+        ancestors |= generation
+    return -len(ancestors)
 
 
 def display_name(document: Document) -> str:
@@ -133,6 +142,7 @@ def creatable(saved: Document, namespace: str = "") -> Document:
     document.pop("status", None)
     metadata = {key: value for key, value in document["metadata"].items() if key in ("name", "labels", "annotations")}
     document["metadata"] = metadata | ({"namespace": namespace} if namespace else {})
+    metadata.get("annotations", {}).pop(KEEP_STATUS, None)  # an older member does not remove it
     spec = document.get("spec", {})
     match core_kind(document):
         case "Pod":
@@ -175,12 +185,32 @@ def is_set_by_user(document: Document, field: str) -> bool:
     )
 
 
+def has_operator_status(saved: Document) -> bool:
+    """Whether an object is a custom resource with a status. That is data: it may be the operator's only memory."""
+    return not core_kind(saved) and bool(saved.get("status"))
+
+
+def with_saved_status(document: Document, saved: Document) -> Document:
+    """Return an object to create, which the API stores together with the operator's status of `saved`, if any."""
+    if not has_operator_status(saved):
+        return document
+    annotations = {**(document["metadata"].get("annotations") or {}), KEEP_STATUS: "true"}
+    return document | {"metadata": document["metadata"] | {"annotations": annotations}, "status": status_at(saved, 1)}
+
+
+def is_status_pending(created: Document) -> bool:
+    """Whether an older member has created an object from `with_saved_status`, and has ignored the request."""
+    return KEEP_STATUS in (created["metadata"].get("annotations") or {})
+
+
 def status_at(saved: Document, generation: int) -> Any:
     """Return a saved status with `observedGeneration` adjusted, because a recreated object starts at generation 1."""
     status = copy.deepcopy(saved["status"])
     for mapping in mappings(status):
-        if isinstance(observed := mapping.get("observedGeneration"), int):
-            mapping["observedGeneration"] = generation if observed == saved["metadata"].get("generation") else 0
+        observed = mapping.get("observedGeneration")
+        if isinstance(observed, int | str) and str(observed).isdecimal():  # Argo Rollouts writes a string
+            is_current = str(observed) == str(saved["metadata"].get("generation"))
+            mapping["observedGeneration"] = type(observed)(generation if is_current else 0)
     return status
 
 

@@ -24,6 +24,10 @@ from steersman_common.notfound import ignoring, or_none
 from steersman_common.savedobjects import RESTORE_MANAGER
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
+NO_STATUS: Final = (
+    "has no status in the copy, because a status can name resources of the original. Its operator may not know which "
+    "replica has the newest data: check the copy's data before you rely on it"
+)
 
 
 class _ReportingTransport:
@@ -77,21 +81,16 @@ class ObjectWriter:
         """Run both passes. Returns the objects that now exist, each with the result of `create`.
 
         `attempt` wraps the work on one object, and may suppress its errors. With `with_status`, custom resources get
-        their saved status.
+        their saved status. Otherwise each one that loses its status gets a warning.
         """
-        has_status = {
-            (kind.api_version, kind.kind) for kind in await self._client.kinds() if "status" in kind.subresources
-        }
         written, failed = [], {document["metadata"]["uid"] for document in documents}
         for document in documents:
             with attempt(document):
                 if not await self.is_superseded(document, owners):
-                    status = (
-                        with_status
-                        and not objects.core_kind(document)
-                        and (document["apiVersion"], document["kind"]) in has_status
-                    )
-                    written.append((document, await self.create(document, with_status=status)))
+                    is_restored = await self.create(document, with_status=with_status)
+                    written.append((document, is_restored))
+                    if is_restored and not with_status and await self._drops_status(document):
+                        self._warn(f"{objects.display_name(document)} {NO_STATUS}")
                 failed.discard(document["metadata"]["uid"])
         for document in documents:
             if failed.isdisjoint({document["metadata"]["uid"], *objects.owner_uids(document)}):
@@ -103,8 +102,11 @@ class ObjectWriter:
         """The first pass: create an object unless it exists. Returns whether a restore, and nobody else, created it."""
         current, created = await self.current(saved), False
         if current is None:
+            document = objects.first_version(saved)
+            if with_status:
+                document = objects.with_saved_status(document, saved)
             try:
-                current, created = await self._create_new(objects.first_version(saved)), True
+                current, created = await self._create_new(document), True
                 self._unfinished_uids.add(current["metadata"]["uid"])
             except ApiError as error:
                 if error.reason != "AlreadyExists" or (current := await self.current(saved)) is None:
@@ -125,13 +127,38 @@ class ObjectWriter:
             self._warn(
                 f"{name} is suspended instead of finished: upgrade the cluster, delete the Job and restore again"
             )
-        elif with_status and saved.get("status") and (created or not _managers(current, "status")):
-            await self._patch(
-                current, {"status": objects.status_at(saved, current["metadata"]["generation"])}, "status"
-            )
+        elif with_status and objects.has_operator_status(saved) and _lacks_status(current):
+            await self._add_status(saved, current, is_new=created)
         if objects.core_kind(saved) == "CustomResourceDefinition":
             await self._wait_until_served(saved["metadata"]["name"])
         return True
+
+    async def _drops_status(self, saved: Document) -> bool:
+        """Whether an ordinary create loses an operator's status, because the kind has a status subresource."""
+        return objects.has_operator_status(saved) and any(
+            (kind.api_version, kind.kind) == (saved["apiVersion"], saved["kind"]) and "status" in kind.subresources
+            for kind in await self._client.kinds()
+        )
+
+    async def _add_status(self, saved: Document, current: Document, *, is_new: bool) -> None:
+        """Write the status of an object that an older version has created without it. The operator can be faster."""
+        name, metadata = objects.display_name(saved), current["metadata"]
+        patch = {"status": objects.status_at(saved, metadata["generation"])}
+        if not is_new and _managers(current, "status"):  # that status may be hours newer than the saved one
+            self._warn(f"{name} keeps the status that its operator wrote after an interrupted attempt: check its data")
+        elif await self._drops_status(saved):
+            try:
+                await self._patch(
+                    current, patch | {"metadata": {"resourceVersion": metadata["resourceVersion"]}}, "status"
+                )
+            except ApiError as error:
+                if error.reason != "Conflict":
+                    raise
+                await self._patch(current, patch, "status")
+                self._warn(
+                    f"{name} was changed before it got its status back, probably by its operator: check its data"
+                )
+        await self._patch(current, {"metadata": {"annotations": {objects.KEEP_STATUS: None}}})
 
     async def _create_new(self, document: Document) -> Document:
         created: Document
@@ -228,6 +255,10 @@ def _content(document: Document) -> Document:
 def _managers(current: Document, subresource: str = "") -> list[str]:
     entries = current["metadata"].get("managedFields", ())
     return [entry.get("manager", "") for entry in entries if entry.get("subresource", "") == subresource]
+
+
+def _lacks_status(current: Document) -> bool:
+    return objects.is_status_pending(current) or not current.get("status")
 
 
 def _is_original(current: Document, saved: Document) -> bool:

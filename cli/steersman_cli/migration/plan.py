@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from steersman.document import Document
 from steersman_cli.migration.inventory import CLAIM, Inventory, title, uid
-from steersman_common.savedobjects import ORDER, controller_of, core_kind, is_history
+from steersman_common.savedobjects import ORDER, controller_of, core_kind, dependents_first, is_history, owner_uids
 from steersman_common.volumebuilder import Settings, enlarged_capacity, restored_capacity
 
 # Annotations in the target cluster. The first two hold the UID of the source cluster's namespace kube-system.
@@ -146,9 +146,11 @@ class Plan:
 
     def stages(self) -> tuple[list[Document], list[Document]]:
         """The objects to create before the data is copied, and those to create afterwards, each in order."""
+        owners = {uid(document): owner_uids(document) for document in self.objects.values()}
 
-        def position(document: Document) -> int:
-            return CREATION_ORDER.index(kind if (kind := core_kind(document)) in CREATION_ORDER else "")
+        def position(document: Document) -> tuple[int, int]:
+            stage = CREATION_ORDER.index(kind if (kind := core_kind(document)) in CREATION_ORDER else "")
+            return stage, dependents_first(uid(document), owners)
 
         ordered, count = sorted(self.objects.values(), key=position), len(self.of_kind(*FOUNDATIONS))
         return ordered[:count], ordered[count:]

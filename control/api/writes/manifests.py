@@ -6,7 +6,7 @@ from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
 from control.api.reads.objects import unknown_subresource
-from control.api.writes import builtin_definitions
+from control.api.writes import builtin_definitions, keptstatus
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import UNNAMED, named_in
@@ -86,15 +86,18 @@ class Create(Change):
             if existing is not None:
                 return self._plan(resource, (), CREATED, warnings, await self._in_requested_version(resource, existing))
         try:
-            return await self.created(resource, document, warnings, body=self._data)
+            return await self._created(resource, document, warnings)
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
             if not self._generates_name:
                 return await self._replace_builtin(resource, document["metadata"]["name"], error)
         # The generated name exists, so try another suffix. Two collisions in a row are about one in 10^14.
-        resource, document, warnings = self._decode()
-        return await self.created(resource, document, warnings, body=self._data)
+        return await self._created(*self._decode())
+
+    async def _created(self, resource: Resource, document: Document, warnings: list[str]) -> Plan:
+        status = keptstatus.take(resource, document)
+        return await self.created(resource, document, warnings, body=self._data, status=status)
 
     async def _replace_builtin(self, resource: Resource, name: str, exists_error: ApiError) -> Plan:
         """Replace an existing built-in definition that users may replace. For any other object, raise `exists_error`."""

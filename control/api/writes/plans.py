@@ -23,7 +23,7 @@ from control.api import conversion
 from control.api.audit import annotate
 from control.api.context import ApiContext, DynamicAdmission, cause_of, mode_of
 from control.api.messages import describe, object_of, object_of_kv, uid_of, without_revision
-from control.api.writes import builtin_definitions, restorations
+from control.api.writes import builtin_definitions, keptstatus, restorations
 from control.api.writes.allocation import ALLOCATING_RESOURCES, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
@@ -81,13 +81,17 @@ class Change(Write):
         entries: list[Entry] | None = None,
         *,
         body: bytes = b"",
+        status: Any = None,
     ) -> Plan:
         """Plan the creation of a decoded object whose namespace is set.
 
         `entries` are the object's managedFields. By default, they are computed as for a plain create request, which
-        may need the request's `body`.
+        may need the request's `body`. A `status` is stored with the object (see `keptstatus`).
         """
         context = self._context
+        if status is not None:
+            keptstatus.require_permission(context, self._caller, resource, document)
+            status = registry.copy(status)
         is_pod = resource.qualified == "pods"
         # A pod's token volume also needs a random suffix.
         has_final_name = bool(document["metadata"].get("name")) and not is_pod
@@ -130,6 +134,11 @@ class Change(Write):
         try:
             if webhooks is not None:
                 await webhooks.validate(request, view, self._webhook_responses)
+            if status is not None:
+                old = keptstatus.add(resource, document, status)
+                if webhooks is not None:
+                    update = msgspec.structs.replace(request, operation=admission.UPDATE, old=old, subresource="status")
+                    await webhooks.validate(update, view, self._webhook_responses)
             self._check_admitted()
             if not self._dry_run:
                 warnings += unsupported.without_controller(resource)

@@ -19,6 +19,7 @@ from control.insight.undo.entry import Inverse
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.savedobjects import dependents_first, is_status_pending, owner_uids
 
 Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
 Replan = Callable[[], Awaitable[Sequence[Inverse]]]
@@ -29,6 +30,7 @@ DEFINITION_POLL_S: Final = 0.25  # the delay between attempts to create an objec
 BATCH_WRITES: Final = 200
 BATCH_BYTES: Final = 1 << 20
 NOT_FINISHED: Final = "not undone, because another write failed"
+STATUS_IGNORED: Final = "recreated without its status, because the leader runs an older version: finish the upgrade"
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 # Objects come before the objects that need them, and before the rules that could reject or modify them.
 _CREATION_ORDER: Final = (
@@ -66,7 +68,9 @@ class UndoWriter:
     async def run(self, *, keep_going: bool) -> None:
         """Write the entries without conflicts. Unless `keep_going` is set, stop after a stage in which a write fails."""
         plan = [entry for entry in self._plan if not entry.step.conflicts]
-        documents = sorted((entry for entry in plan if entry.document is not None), key=_stage)
+        owners = {entry.uid: owner_uids(entry.patch) for entry in plan if entry.patch and "metadata" in entry.patch}
+        documents = [entry for entry in plan if entry.document is not None]
+        documents.sort(key=lambda entry: (_stage(entry), dependents_first(entry.uid, owners)))
         stages: list[tuple[Request, list[Inverse]]] = [
             *((self._put, list(entries)) for _, entries in groupby(documents, _stage)),
             (self._patch, [entry for entry in plan if entry.patch is not None]),
@@ -126,7 +130,9 @@ class UndoWriter:
         for (entry, write), result in zip(batch, response.results, strict=True):
             if not result.HasField("error"):
                 self.errors.pop(entry.key, None)
-                if entry.uid in self._new_uids:
+                if write.HasField("create") and is_status_pending(msgspec.json.decode(result.response.object.json)):
+                    self.errors[entry.key] = STATUS_IGNORED
+                elif entry.uid in self._new_uids:
                     self._new_uids[entry.uid] = result.response.object.uid
                 if result.response.outcome != pb.WriteResponse.UNCHANGED:
                     self.cause = self.cause or result.response.object.revision

@@ -7,6 +7,7 @@
     fields     reverts the fields of one write
     entry      the writes that undo the change to one object
     plan       the inverse of a whole change
+    statuses   custom resources that came back without their status
     volumes    reconnects recreated claims to their data
     losses     the deletions that need the user's confirmation
 

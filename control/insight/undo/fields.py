@@ -115,7 +115,10 @@ def reverted_managers(writes: Sequence[Version], now: Document) -> list[Document
     return list(managers.values())
 
 
-def applied_fields(managers: Sequence[Document]) -> Document:
+def applied_fields(managers: Sequence[Document], subresource: str = "") -> Document:
     """The fields that each manager owns through server-side apply."""
-    applied = (entry for entry in managers if entry.get("operation") == "Apply" and not entry.get("subresource"))
-    return {entry.get("manager", ""): entry.get("fieldsV1") for entry in applied}
+    return {
+        entry.get("manager", ""): entry.get("fieldsV1")
+        for entry in managers
+        if (entry.get("operation"), entry.get("subresource", "")) == ("Apply", subresource)
+    }

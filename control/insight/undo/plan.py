@@ -3,7 +3,8 @@
 A plan contains only the writes that are still missing, so planning again continues an interrupted undo.
 
 Dependents are recreated before their owners, or a controller would create empty replacements first. Their owner
-references follow in a patch, when the owners' new UIDs are known.
+references follow in a patch, when the owners' new UIDs are known. A custom resource is created with its status, so its
+operator never sees it without one.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import msgspec
 
 from control.insight import helmreleases
 from control.insight.changes import Change
-from control.insight.undo import fields
+from control.insight.undo import fields, statuses
 from control.insight.undo.actors import change_undone_by
 from control.insight.undo.cascade import cascade, lost_owners
 from control.insight.undo.entry import Inverse
@@ -36,7 +37,8 @@ from control.registry import copy
 from control.registry.deletion import FOREGROUND, ORPHAN
 from steersman.document import Document
 from steersman.undoing import Step
-from steersman_common.savedobjects import first_version
+from steersman_common.managers import git_manager_of
+from steersman_common.savedobjects import first_version, has_operator_status, with_saved_status
 from steersman_common.shell import shell_command
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
@@ -68,12 +70,19 @@ class _Planner:
 
     def plan(self) -> list[Inverse]:
         entries = (self._of_object(timeline, writes) for timeline, writes in self._objects.values())
-        plan = [_sparing_release(entry) for entry in entries if entry is not None]
+        plan = [self._with_git_warning(_sparing_release(entry)) for entry in entries if entry is not None]
         earlier = self._change.writes[0].cause.revision
         if plan and 0 < earlier < self._change.revision and self._view.written(earlier) is None:
             plan[0] = plan[0].with_step(conflicts=("the beginning of its change is no longer in the history",))
         deletions = [entry for entry in reversed(plan) if entry.step.action == "delete"]
         return [entry for entry in plan if entry.step.action != "delete"] + deletions
+
+    def _with_git_warning(self, entry: Inverse) -> Inverse:
+        """Warn if a tool syncs the object from Git, because that tool will revert the undo."""
+        timeline, writes = self._objects[entry.key]
+        document = timeline.now or writes[0].before
+        manager = git_manager_of(document) if document and entry.is_due else None
+        return entry.with_step(warnings=(*entry.step.warnings, manager.warning)) if manager else entry
 
     def _of_object(self, timeline: Timeline, writes: list[Version]) -> Inverse | None:
         """Choose whether to delete, revert or recreate an object. `writes` are the change's writes to that object."""
@@ -166,17 +175,25 @@ class _Planner:
         owners = self._owners(timeline, owners_of(saved), conflicts)
         managers = saved["metadata"].get("managedFields", [])
         if now is None or (timeline.is_namespace_default and timeline.is_generated(now)):
-            document = _creatable(timeline, saved)
+            document = with_saved_status(_creatable(timeline, saved), saved)
             warnings = _side_effects(timeline, document)
             step = Step(object=timeline.reference, action="create", conflicts=tuple(conflicts), warnings=warnings)
             patch = _metadata_patch(document, owners, managers, _uid_labels(saved, document), rewritten=True)
+            if has_operator_status(saved) and fields.applied_fields(managers, "status"):
+                patch = {"metadata": (patch["metadata"] if patch else {}) | {"managedFields": managers}}
             return Inverse(timeline.key, step, uid, document, patch, timeline.is_namespace_default)
         if not self._is_back(timeline, saved, revision):
             return entry_for(timeline, "create", conflicts=("another object with this name has been created since",))
         since = timeline.creation.revision if timeline.creation else revision
         managers = [] if self._was_edited(timeline, since) else managers
         patch = _metadata_patch(now, owners, managers, _uid_labels(saved, now), rewritten=False)
-        step = Step(object=timeline.reference, action="change" if patch else "none", fields=_patched_paths(patch))
+        step = Step(
+            object=timeline.reference,
+            action="change" if patch else "none",
+            fields=_patched_paths(patch),
+            conflicts=tuple(conflicts) if patch else (),
+            warnings=(statuses.advice(timeline),) if statuses.has_lost_status(timeline, saved) else (),
+        )
         return Inverse(timeline.key, step, now["metadata"]["uid"], patch=patch)
 
     def _is_back(self, timeline: Timeline, saved: Document, revision: int) -> bool:
@@ -210,6 +227,8 @@ class _Planner:
                 continue  # the undo does not recreate this owner
             elif owner and now and (saved or owner.is_restored):
                 owners.append(reference | {"uid": now["metadata"]["uid"]})  # the owner has already been recreated
+                if saved and statuses.has_lost_status(owner, saved):
+                    conflicts.append(f"its owner {statuses.advice(owner)}")
             elif saved and saved["metadata"]["uid"] == reference["uid"]:
                 owners.append(reference)  # the UID is replaced once the owner is recreated
             elif reference["kind"] != "Pod":

@@ -50,9 +50,9 @@ def manifest(kind: str, name: str, body: str = "{}", owner: Document | None = No
     return document
 
 
-def definition(group: str = "example.com") -> Document:
+def definition(group: str = "example.com", **version: Any) -> Document:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema, **version}]
     spec = {"group": group, "scope": "Namespaced", "names": {"kind": "Db", "plural": "dbs"}, "versions": versions}
     return manifest("apiextensions.k8s.io/v1/CustomResourceDefinition", f"dbs.{group}", spec=spec)
 

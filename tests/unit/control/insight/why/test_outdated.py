@@ -88,3 +88,18 @@ def test_a_crash_with_a_value_that_was_corrected_since_needs_only_the_next_start
 def test_an_unrelated_change_is_not_the_cause(before, after, line):
     answer = changed(before, after, [line, line]).why("Deployment", "web")
     assert answer.command != RESTART, answer.answer
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_config_map_that_flux_pruned_is_restored_in_git(is_running):
+    world = Scene()
+    world.put(node())
+    labels = {"kustomize.toolkit.fluxcd.io/name": "shop"}
+    world.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "labels": labels}})
+    state = RUNNING if is_running else {"waiting": {"reason": "CreateContainerConfigError"}}
+    world.put(pod("web", state, ready=is_running, container={"envFrom": [{"configMapRef": {"name": "app"}}]}))
+    world.later(60)
+    world.delete("ConfigMap", "app")
+    answer = str(world.why("Pod", "web"))
+    assert "Flux Kustomization shop" in answer
+    assert "steer undo" not in answer
