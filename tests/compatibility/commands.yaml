@@ -3318,6 +3318,7 @@ steer-control run --initial-cluster: {takes: text}
 steer-control run --initial-join-token-file: {takes: path}
 steer-control run --ip-family: {takes: choice, choices: [ipv4, dual, ipv6]}
 steer-control run --join: {takes: text}
+steer-control run --lab-node-path: {takes: text, repeatable: true}
 steer-control run --load-balancer-addresses: {takes: text}
 steer-control run --log-level: {takes: choice, choices: [DEBUG, INFO, WARNING, ERROR], default: INFO}
 steer-control run --name: {takes: text, required: true}
