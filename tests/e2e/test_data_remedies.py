@@ -252,6 +252,16 @@ def test_an_administrator_completes_an_undo(lab: Lab, namespace: str, claim: Cla
     assert files(lab, namespace, claim.name) == ["rows"]
 
 
+def test_a_deleted_retained_volume_is_recreated(lab: Lab, namespace: str, claim: Claim) -> None:
+    volume = claim.volume_name
+    lab.client.patch("pv", volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    lab.steer("delete", "pvc", claim.name, "-n", namespace)
+    lab.steer("delete", "pv", volume)
+    output = refusal(lab, "undo", f"pvc/{claim.name}", "-n", namespace, "--yes")
+    follow(lab, output, "undo.volumes: steer undo pv/{}")
+    assert files(lab, namespace, claim.name) == ["rows"]
+
+
 def test_a_node_is_emptied_and_then_lost(lab: Lab, cluster: SmallDiskLab) -> None:
     cluster.clear()
     claim = Claim(lab, "default")

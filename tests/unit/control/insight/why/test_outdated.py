@@ -7,7 +7,7 @@ import pytest
 from steersman.clock import rfc3339
 from steersman_common.inspections import MeasurePod
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, deployed
-from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod, texts
+from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod, texts, waiting
 
 RESTART = "steer rollout restart deployment/web -n default"
 IDLE = """
@@ -96,7 +96,8 @@ def test_a_config_map_that_flux_pruned_is_restored_in_git(is_running):
     world.put(node())
     labels = {"kustomize.toolkit.fluxcd.io/name": "shop"}
     world.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "labels": labels}})
-    state = RUNNING if is_running else {"waiting": {"reason": "CreateContainerConfigError"}}
+    missing = waiting("CreateContainerConfigError", 'configmap "app" not found')
+    state = RUNNING if is_running else missing
     world.put(pod("web", state, ready=is_running, container={"envFrom": [{"configMapRef": {"name": "app"}}]}))
     world.later(60)
     world.delete("ConfigMap", "app")
