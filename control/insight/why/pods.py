@@ -58,6 +58,8 @@ SELECTING_KINDS: Final = (
     "apps/v1/ReplicaSet",
     "batch/v1/Job",
 )
+SETUP_FAILURES: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")  # reasons of events
+STEPS_AFTER_SETUP: Final = ("Pulling", "Pulled", "Started", "Failed", "BackOff")
 USUAL_START_S: Final = 10  # after this long, "it is starting" no longer explains an unready pod
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
@@ -130,7 +132,10 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
         yield replace(unreachable, origin=label("node", pod.spec.node_name))
         return
     yield from _millibytes(pod, workload)
-    container_problems = list(containers.examine(view, pod, workload))
+    if _waits_for_setup(view, pod):  # how its containers last ended is not what keeps them from starting
+        container_problems = [_not_ready(view, pod, workload)]
+    else:
+        container_problems = list(containers.examine(view, pod, workload))
     yield from container_problems
     if not pod.ready and not any(problem.grade <= Grade.NOTE for problem in container_problems):
         yield _not_ready(view, pod, workload)
@@ -191,12 +196,25 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     return wrong("is marked as not ready", f"its node {name} has sent no heartbeat{since}", deadnodes.recover(name))
 
 
+def _waits_for_setup(view: View, pod: Pod) -> bool:
+    """Whether a pod that has run before now lacks its volumes or its sandbox, as it can after a reboot."""
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    if pod.finished or pod.deleting or any(status.state.running is not None for status in statuses):
+        return False
+    if not any(status.state.terminated or status.last_state.terminated for status in statuses):
+        return False
+    reasons = [event.reason for event in view.events(pod.uid, pod.namespace)]
+    steps = [reason for reason in reasons if reason in (*SETUP_FAILURES, *STEPS_AFTER_SETUP)]
+    return bool(steps) and steps[-1] in SETUP_FAILURES
+
+
 def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     """Explain an unready pod whose container statuses show no problem."""
     if pod.deleting and (document := view.get("Pod", pod.namespace, pod.name)):
         return next(deletion.terminating(view, graph.key(view, "Pod", pod.namespace, pod.name).resource, document))
     statuses = pod.status.container_statuses
-    if statuses and all(status.state.terminated is not None for status in statuses):
+    have_ended = statuses and all(status.state.terminated is not None for status in statuses)
+    if have_ended and not _waits_for_setup(view, pod):
         return waiting("is finishing", "its containers have ended, and its sidecars are being stopped")
     events = view.events(pod.uid, pod.namespace)
     failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)

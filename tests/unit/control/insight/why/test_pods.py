@@ -233,3 +233,15 @@ def test_a_crash_loop_is_explained_while_the_next_container_is_created() -> None
     failed["lastState"]["terminated"]["startedAt"] = "1970-01-01T00:00:00Z"
     world.put(pod(state=failed | waiting("PodInitializing")))
     assert "/bin/bash" in world.why("Pod", "web").cause
+
+
+@pytest.mark.parametrize("reason", ["FailedMount", "FailedCreatePodSandBox"])
+def test_a_setup_that_fails_after_a_reboot_is_the_cause_until_a_container_starts(reason: str) -> None:
+    world = Scene()
+    world.put(pod(state={"state": {"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}}))
+    world.event("Pod", "web", reason, "the disk is not mounted")
+    answer = world.why("Pod", "web")
+    assert (answer.state, "the disk is not mounted" in answer.cause) == ("wrong", True)
+    world.later(5)
+    world.event("Pod", "web", "Started", "Started container c", warning=False)
+    assert "the disk is not mounted" not in world.why("Pod", "web").cause
