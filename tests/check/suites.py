@@ -240,7 +240,8 @@ _SOAK = (
         "data-histories",
         "Generated histories of the commands that handle data",
         ("tests/e2e/test_data_histories.py",),
-        {"DATA_STEPS": "240", "DATA_SEED": SEED},
+        {"DATA_STEPS": "240", "DATA_SEED": SEED, "DATA_FULL": "1"},
+        needs=("root", "postgresql", "glusterfs"),
     ),
     Suite(
         "ageing",

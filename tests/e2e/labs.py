@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,8 @@ def raised(
     kind: str, control: int, nodes: int, folder: Path, *flags: str, store: str = STORE, monitored: bool = False
 ) -> Iterator[Lab]:
     """A lab of this run's own (`own_topology`). Taking it down must leave nothing, whatever the tests did to it."""
-    lab = Lab(own_topology(kind, control, nodes, store, monitored=monitored), folder / "config.yaml")
+    topology = own_topology(kind, control, nodes, store, monitored=monitored)
+    lab = Lab(replace(topology, shared_storage="--shared-storage" in flags), folder / "config.yaml")
     try:
         lab.up(*flags)
         yield lab

@@ -5,13 +5,11 @@ The API says only which directory a claim uses. Whether data exists, and which, 
 
 from __future__ import annotations
 
-import re
 import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path, PurePosixPath
-from typing import NamedTuple
+from pathlib import Path
 
 from lab import hosts
 from steersman import ApiError, streams
@@ -21,87 +19,25 @@ from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
 from steersman_common.trash import TRASHED, TrashedVolume
 from steersman_common.volumedata import SWAPPING
-from tests.e2e.datahistories import contents
-from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, NO_DATA, WAITING
-from tests.e2e.datahistories.disks import Disk
+from tests.e2e.datahistories import classes, contents
+from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, WAITING
+from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy, Observation, copy_of, read_volumes
+from tests.e2e.datahistories.disks import Disk, Thresholds, installed_thresholds
 from tests.e2e.raised import Lab, eventually, pod
 from tests.support.patience import PATIENCE_S
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
-ORPHANED = "Orphaned"
-VOLUME_FILE = re.compile(r"(pvc-[0-9a-f-]{36})(\.img)?")
-EVICTION_BYTES = 60 << 20
-
-
-def eviction_flag(free_bytes: int) -> str:
-    return f"--node-flag=--eviction-hard=nodefs.available<{free_bytes}"
-
-
-LAB_FLAGS = (eviction_flag(EVICTION_BYTES),)
-
-
-class Copy(NamedTuple):
-    """A volume's directory on a node, and the object that names it.
-
-    Attributes:
-        size: the bytes that it takes on the disk.
-        is_hidden: it is below the mount point of the node's disk, and not on that disk.
-        name: the PersistentVolume or TrashedVolume. For an orphan, the directory.
-        status: the phase of the PersistentVolume, the state in the trash, or Orphaned.
-    """
-
-    node: str
-    directory: str
-    contents: str
-    size: int = 0
-    is_hidden: bool = False
-    name: str = ""
-    status: str = ORPHANED
-    claim: str = ""
-    is_moving: bool = False
-
-    def __str__(self) -> str:
-        return f"{self.contents} ({self.status} {self.name} on {self.node})"
-
-
-class Observation(NamedTuple):
-    """The state of the data.
-
-    Attributes:
-        claims: the contents of each claim, by "namespace/name".
-        volumes: the volume of each claim that is bound.
-        held: the claims on which no pod starts until an interrupted restore is repeated.
-        ready: the nodes that the API knows, and whether each is Ready.
-        pending: what the cluster is still doing.
-    """
-
-    claims: dict[str, str]
-    volumes: dict[str, Copy]
-    copies: list[Copy]
-    held: set[str]
-    ready: dict[str, bool]
-    pending: set[str]
-
-    @property
-    def with_data(self) -> list[Copy]:
-        return [copy for copy in self.copies if copy.contents not in NO_DATA]
-
-    @property
-    def stored(self) -> set[str]:
-        return {copy.contents for copy in self.with_data}
-
-    @property
-    def orphaned(self) -> set[str]:
-        return {copy.contents for copy in self.with_data if copy.status == ORPHANED}
+EVICTION = installed_thresholds(has_images=True)
+LAB_FLAGS = (EVICTION.flag,)
 
 
 class SmallDiskLab:
     """A lab whose nodes keep their volumes on small disks. Taking the lab down frees the disks."""
 
-    def __init__(self, lab: Lab, eviction_bytes: int = EVICTION_BYTES) -> None:
+    def __init__(self, lab: Lab, eviction: Thresholds = EVICTION) -> None:
         self.lab, self.client = lab, lab.client
         self.disks: dict[str, Disk] = {}
-        self._eviction_bytes = eviction_bytes
+        self._eviction = eviction
         self._memory = lab.topology.directory / "disks"
         self._memory.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self._memory], check=True)
@@ -112,7 +48,7 @@ class SmallDiskLab:
     def new_disk(self, node: str) -> None:
         if node in self.disks:
             self.disks[node].destroy()
-        self.disks[node] = Disk(self._memory / node, self._eviction_bytes)
+        self.disks[node] = Disk(self._memory / node, self._eviction)
 
     def mount(self, node: str) -> None:
         self.lab.on(node, f"mkdir -p {local.DEFAULT_PARENT} && mount {self.disks[node].device} {local.DEFAULT_PARENT}")
@@ -121,8 +57,8 @@ class SmallDiskLab:
         return node in self.disks and bool(self._init_process(node))
 
     def is_reachable(self, node: str) -> bool:
-        """Whether a node runs, and has mounted its disk."""
-        return self.is_on(node) and self.disks[node].is_mounted
+        """Whether a node runs, and has mounted its disk. The storage host always runs."""
+        return node == STORAGE_HOST or (self.is_on(node) and self.disks[node].is_mounted)
 
     def _init_process(self, node: str) -> int:
         return hosts.first_process(self.lab.topology, self.lab.topology.host(node))
@@ -155,21 +91,24 @@ class SmallDiskLab:
         claims, volumes = self.client.list(CLAIMS).items, self.client.list(VOLUMES).items
         trash, nodes = self.client.list(TrashedVolume).items, self.client.list(Node).items
         on_disk = [copy for node in self.disks for copy in self._read_disk(node)]
-        by_place = {(copy.node, copy.directory): copy for copy in on_disk}
-        reachable = set(filter(self.is_reachable, self.disks))
+        if storage := self.lab.topology.storage:
+            brick = self.lab.topology.host_directory(storage) / "state" / "shared"
+            on_disk += read_volumes(STORAGE_HOST, local.SHARED_PATH, brick, None)
+        by_place = {copy.place: copy for copy in on_disk}
+        reachable = set(filter(self.is_reachable, [*self.disks, STORAGE_HOST]))
         pending = {f"{key_of(claim)} is terminating" for claim in claims if "deletionTimestamp" in claim["metadata"]}
         pending |= {str(copy) for copy in on_disk if copy.contents.startswith(DAMAGED)}  # or it was being unmounted
         copies, bound, uids = [], {}, {claim["metadata"]["uid"] for claim in claims}
         for trashed in trash:
-            copy = _copy_of(trashed.spec.volume, by_place)._replace(status=trashed.state)
+            copy = copy_of(trashed.spec.volume, by_place)._replace(status=trashed.state)
             copies.append(copy)
             if copy.node in reachable and copy.status != TRASHED:
                 pending.add(f"{copy.name} is {copy.status}")
         for volume in volumes:
-            copies.append(copy := _copy_of(volume, by_place))
+            copies.append(copy := copy_of(volume, by_place))
             uid = volume["spec"].get("claimRef", {}).get("uid")
             bound[uid, copy.name] = copy
-            if copy.node not in reachable:
+            if copy.node not in reachable or copy.is_hand_made:
                 continue
             is_deleted = "deletionTimestamp" in volume["metadata"] or (
                 uid and volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
@@ -178,15 +117,16 @@ class SmallDiskLab:
                 pending.add(f"{copy.name} is not in the trash yet")
             elif copy.size and local.LAYOUT not in annotations_of(volume) and not copy.is_moving:
                 pending.add(f"{copy.name} is not reported yet")
-        named = {(copy.node, copy.directory, copy.is_hidden) for copy in copies}
-        copies += [copy for copy in on_disk if (copy.node, copy.directory, copy.is_hidden) not in named]
+        named = {(copy.place, copy.is_hidden) for copy in copies}
+        copies += [copy for copy in on_disk if (copy.place, copy.is_hidden) not in named]
         held = {key_of(claim) for claim in claims if SWAPPING in annotations_of(claim)}
-        seen = Observation({}, {}, copies, held, {node.name: node.ready for node in nodes}, pending)
+        seen = Observation({}, {}, copies, held, {node.name: node.ready for node in nodes}, pending, reachable)
         for claim in claims:
             key, name = key_of(claim), claim["spec"].get("volumeName")
             seen.claims[key] = WAITING if name or claim["spec"].get("dataSource") else EMPTY
             if copy := bound.get((claim["metadata"]["uid"], name)):
-                seen.claims[key], seen.volumes[key] = copy.contents, copy
+                seen.claims[key] = copy.contents
+                seen.volumes[key] = copy._replace(storage_class=claim["spec"].get("storageClassName", ""))
         return seen
 
     def _read_disk(self, node: str) -> list[Copy]:
@@ -194,22 +134,29 @@ class SmallDiskLab:
         disk, process = self.disks[node], self._init_process(node)
         mount_point = self.lab.topology.host_directory(self.lab.topology.host(node)) / "state" / "volumes"
         live = Path(f"/proc/{process}/root{local.DEFAULT_PARENT}") if process else None
-        own = list(_read_volumes(node, disk.directory, live if disk.is_mounted else None))
-        hidden = _read_volumes(node, mount_point, None if disk.is_mounted else live)
+        own = list(_read_parents(node, disk.directory, live if disk.is_mounted else None))
+        hidden = _read_parents(node, mount_point, None if disk.is_mounted else live)
         hidden = [copy._replace(is_hidden=True) for copy in hidden]
         return [*hidden, *own] if disk.is_mounted else [*own, *hidden]
 
     # --- pods ---
 
-    def start(self, key: str, *, may_wait: bool = False) -> bool:
+    def _is_block(self, key: str) -> bool:
+        return self.client.get(CLAIMS, *reversed(key.split("/")))["spec"]["volumeMode"] == "Block"
+
+    def start(self, key: str, *, may_wait: bool = False, node: str = "", sidecar: Document | None = None) -> bool:
         """Start a pod on a claim. With `may_wait`, return False at the first sign that the pod cannot start."""
         namespace, name = key.split("/")
         volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
         mounts = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
+        if self._is_block(key):
+            mounts = {"volumeDevices": [{"name": "data", "devicePath": "/data"}]}
         self.stop(key)
-        document = pod(name, "trap exit TERM; sleep 9999 & wait", volumes=volumes, container=mounts)
+        document = pod(name, "trap exit TERM; sleep 9999 & wait", node=node, volumes=volumes, container=mounts)
+        for field, items in (sidecar or {}).items():
+            document["spec"][field] += items
         uid = self.client.create(document, namespace=namespace)["metadata"]["uid"]
-        deadline = time.monotonic() + PATIENCE_S / (15 if may_wait else 2)
+        deadline = time.monotonic() + PATIENCE_S / (15 if may_wait else 4)
         while time.monotonic() < deadline:
             with suppress(TimeoutError):
                 return bool(self.client.wait(Pod, name, lambda started: started.ready, namespace, timeout=1))
@@ -223,8 +170,11 @@ class SmallDiskLab:
     def replace_contents(self, key: str, label: str, *, long_path: bool) -> str:
         """Write through the claim's pod. Returns the contents that the pod found."""
         namespace, name = key.split("/")
-        command = ["sh", "-ec", contents.write_script(label, long_path=long_path)]
-        result = self.client.call(lambda client: streams.run(client, name, command, namespace=namespace))
+        script = (
+            contents.block_script(label) if self._is_block(key) else contents.write_script(label, long_path=long_path)
+        )
+        command = ["sh", "-ec", script]
+        result = self.client.call(lambda client: streams.run(client, name, command, namespace=namespace, container="c"))
         assert result.code == 0, result.stderr
         return contents.of_rows(result.stdout)
 
@@ -275,29 +225,8 @@ def mounted_claim(deployment: Document) -> str:
     return f"{deployment['metadata']['namespace']}/{volume['persistentVolumeClaim']['claimName']}"
 
 
-def _read_volumes(node: str, parent: Path, live: Path | None) -> Iterator[Copy]:
-    """Read the volumes in a directory. `live` is that directory as its node sees it, with the images mounted."""
-    names = {match[1] for path in parent.glob("pvc-*") if (match := VOLUME_FILE.fullmatch(path.name))}
-    for name in sorted(names):
-        image = parent / f"{name}.img"
-        if not image.exists():
-            label = contents.of_directory(parent / name)
-            yield Copy(node, name, label, contents.disk_bytes(label), name=name)
-            continue
-        is_mounted = live is not None and (live / name).is_mount()
-        label = contents.of_directory(live / name) if is_mounted else contents.of_image(image)
-        yield Copy(node, name, label, image.stat().st_blocks * 512, name=name)
-
-
-def _copy_of(volume: Document, by_place: dict[tuple[str, str], Copy]) -> Copy:
-    """Return what is in the directory that a PersistentVolume names."""
-    annotations, reference = annotations_of(volume), volume["spec"].get("claimRef")
-    place = annotations[local.SELECTED_NODE], PurePosixPath(volume["spec"]["local"]["path"]).name
-    had_data = annotations.keys() & {local.LAYOUT, local.COPY_OF} and local.LOSS_ACCEPTED not in annotations
-    copy = by_place.get(place) or Copy(*place, WAITING if had_data else EMPTY)
-    return copy._replace(
-        name=volume["metadata"]["name"],
-        status=volume.get("status", {}).get("phase", ""),
-        claim=f"{reference['namespace']}/{reference['name']}" if reference else "",
-        is_moving=bool(annotations.keys() & {local.MOVING_TO, local.JOURNAL}),
-    )
+def _read_parents(node: str, stored: Path, live: Path | None) -> Iterator[Copy]:
+    """Read the volumes of all classes on a disk."""
+    yield from read_volumes(node, local.DEFAULT_PARENT, stored, live)
+    safe = Path(classes.SAFE_PARENT).name
+    yield from read_volumes(node, classes.SAFE_PARENT, stored / safe, live and live / safe)

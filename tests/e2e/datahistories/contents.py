@@ -24,6 +24,7 @@ NO_DATA = frozenset((GONE, EMPTY, WAITING))
 
 FILE_BYTES = 256 << 10
 BLOCK_BYTES = 4096
+EXT4_MAGIC, EXT4_MAGIC_OFFSET = b"\x53\xef", 1080
 
 
 class Shape(NamedTuple):
@@ -45,10 +46,19 @@ def shape_of(label: str) -> Shape:
     return SHAPES.get(label.rpartition("-")[2], SHAPES[PLAIN])
 
 
-def disk_bytes(label: str) -> int:
-    """How much of a disk a directory with these contents takes."""
+def directory_bytes(directory: Path, label: str) -> int:
+    """How much of a disk a directory takes, without its path that is longer than PATH_MAX."""
+    size = 0
+    for parent, directories, files in os.walk(directory):
+        directories[:] = [name for name in directories if name not in ("deep", "more")]
+        size += sum(os.lstat(f"{parent}/{name}").st_blocks * 512 for name in files)
     files, file_bytes = shape_of(label)
-    return FILE_BYTES + files * max(BLOCK_BYTES, file_bytes)
+    return size + BLOCK_BYTES + files * max(BLOCK_BYTES, file_bytes)
+
+
+def block_script(label: str) -> str:
+    """The same as `write_script` for a block device, which begins with the bytes of `rows`."""
+    return f"head -c {FILE_BYTES} /data; yes {label} | head -c {FILE_BYTES} | dd of=/data bs=64k conv=fsync"
 
 
 def write_script(label: str, *, long_path: bool) -> str:
@@ -66,7 +76,7 @@ def write_script(label: str, *, long_path: bool) -> str:
 
 def of_rows(rows: bytes) -> str:
     """The label that a file repeats. Every byte is compared."""
-    if not rows:
+    if not rows.strip(b"\0"):
         return EMPTY
     line = rows[:40].partition(b"\n")[0] + b"\n"
     is_whole = rows == (line * (FILE_BYTES // len(line) + 1))[:FILE_BYTES]
@@ -100,6 +110,10 @@ def _of_image(image: Path, _changed_at: int) -> str:
     def debugfs(request: str) -> bytes:
         return subprocess.run(["/sbin/debugfs", "-R", request, image], capture_output=True, check=False).stdout
 
+    with image.open("rb") as file:
+        start = file.read(FILE_BYTES)
+    if not start.startswith(EXT4_MAGIC, EXT4_MAGIC_OFFSET):
+        return of_rows(start)
     entries = [line.split(b"/") for line in debugfs("ls -p /more").split()]  # /inode/mode/user/group/name/size/
     return _of_files(debugfs("cat /rows"), [int(entry[6]) for entry in entries if entry[6] and entry[1] != b"0"])
 
@@ -111,6 +125,8 @@ def of_archive(archive: bytes) -> str:
             path = PurePosixPath(entry.name)
             if str(path) == "rows":
                 rows = tar.extractfile(entry).read()
+            elif str(path) == "block.img":
+                rows = tar.extractfile(entry).read(FILE_BYTES)
             elif str(path.parent) == "more":
                 sizes.append(entry.size)
     return _of_files(rows, sizes)

@@ -9,17 +9,45 @@ import os
 import shutil
 import subprocess
 from pathlib import Path
+from typing import NamedTuple
 
+from node.flags.pressure import EVICTION_HARD
+from node.settings.pressure import thresholds
 from node.volumes import diskimage
+from steersman_common.localvolumes import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
-MARGIN_SHARE = 0.05  # of a disk: a node erases trash to keep this much free above its eviction threshold
+MARGIN_SHARE = 0.05  # of a disk: a node's own writes leave this much free above its eviction threshold
+
+
+class Thresholds(NamedTuple):
+    """The free bytes and inodes below which a node evicts pods."""
+
+    size: int
+    inodes: int = 0
+
+    @property
+    def flag(self) -> str:
+        return f"--node-flag=--eviction-hard=nodefs.available<{self.size},nodefs.inodesFree<{self.inodes}"
+
+
+def installed_thresholds(*, has_images: bool) -> Thresholds:
+    """The agent's defaults for a small disk, which may also hold the images.
+
+    They are amounts, because percentages would also apply to the disk of the machine that runs the lab.
+    """
+    defaults = thresholds(EVICTION_HARD)
+    disks = ("nodefs", "imagefs") if has_images else ("nodefs",)
+    return Thresholds(
+        max(defaults[f"{disk}.available"].of(DISK_MIB << 20) for disk in disks),
+        max(defaults[f"{disk}.inodesFree"].of(DISK_INODES) for disk in disks),
+    )
 
 
 class Disk:
-    """A new disk, which is mounted at `directory`. `eviction_bytes` is its node's eviction threshold."""
+    """A new disk, which is mounted at `directory`."""
 
-    def __init__(self, directory: Path, eviction_bytes: int) -> None:
+    def __init__(self, directory: Path, eviction: Thresholds) -> None:
         self.directory = directory
         self.is_mounted = True  # by its node, while that is running
         self.is_crowded = False
@@ -31,17 +59,30 @@ class Disk:
         image.unlink()  # its memory is freed with the last mount
         self.device = f"/dev/loop{os.minor(directory.stat().st_dev)}"
         status = os.statvfs(directory)
-        self._least_bytes = eviction_bytes + int(MARGIN_SHARE * status.f_blocks * status.f_frsize)
-        self._least_inodes = int(MARGIN_SHARE * status.f_files)
+        self._eviction = eviction
+        self.size = status.f_blocks * status.f_frsize
+        self._inodes = status.f_files
+
+    def path_of(self, path: str) -> Path:
+        """Where the test finds a path of the disk's node."""
+        return self.directory / Path(path).relative_to(DEFAULT_PARENT)
+
+    def headroom(self, margin_share: float = 0) -> tuple[int, int]:
+        """How many bytes and inodes can be written before pods are evicted, less a share of the disk."""
+        status = os.statvfs(self.directory)
+        return (
+            status.f_bavail * status.f_frsize - self._eviction.size - int(margin_share * self.size),
+            status.f_favail - self._eviction.inodes - int(margin_share * self._inodes),
+        )
 
     def spare(self) -> tuple[int, int]:
-        """How many bytes and inodes can be written before the node needs the space of its trash."""
-        status = os.statvfs(self.directory)
-        return status.f_bavail * status.f_frsize - self._least_bytes, status.f_favail - self._least_inodes
+        """How many bytes and inodes a restore, move, clone or backup can write."""
+        return self.headroom(MARGIN_SHARE)
 
-    @property
-    def is_low(self) -> bool:
-        return min(self.spare()) < 0
+    def fill(self, share: float, headroom_bytes: int) -> None:
+        """Add other files until this share of the disk is used, but leave at least this much headroom."""
+        free_bytes = max(int((1 - share) * self.size), self._eviction.size + headroom_bytes)
+        self.crowd(free_bytes - self._eviction.size - int(MARGIN_SHARE * self.size))
 
     def crowd(self, spare_bytes: int = DISK_MIB << 20, spare_inodes: int = DISK_INODES) -> None:
         """Add other files until only this much is spare."""

@@ -21,8 +21,10 @@ from typing import NamedTuple
 
 from steersman.document import Document
 from tests.e2e.advice import suggested_commands
-from tests.e2e.datahistories.cluster import CLAIMS, Copy, SmallDiskLab
+from tests.e2e.datahistories import classes
+from tests.e2e.datahistories.cluster import CLAIMS, SmallDiskLab
 from tests.e2e.datahistories.contents import NO_DATA, WAITING
+from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy
 from tests.e2e.datahistories.model import Model, Report
 from tests.e2e.datahistories.repository import Repository
 from tests.e2e.datahistories.world import World
@@ -31,7 +33,7 @@ from tests.support.patience import PATIENCE_S
 
 KILL_CHANCE = 0.15
 URGENCY = 6  # how much more likely an action is while the situation calls for it
-ROOMY_BYTES = 48 << 20  # with this much spare space, no command may fail for lack of it
+ROOMY_BYTES = 112 << 20  # with this much spare space, no command may fail for lack of it
 UNCONFIRMED = "it reports success for data that no node has confirmed"
 READS_ONLY = re.compile(r"get |describe |\w+ list|cluster snapshot verify")
 
@@ -77,22 +79,42 @@ class Snapshot(NamedTuple):
 class History:
     """One namespace with an application, a chart and two Compose projects."""
 
-    def __init__(self, cluster: SmallDiskLab, directory: Path, seed: int, report: Report) -> None:
+    def __init__(
+        self,
+        cluster: SmallDiskLab,
+        directory: Path,
+        repository: Path,
+        seed: int,
+        themes: Mapping[str, float],
+        report: Report,
+    ) -> None:
+        """`themes` has a factor for the weights of each theme's actions."""
         self.cluster, self.client, self.directory, self._report = cluster, cluster.client, directory, report
         self.random = Random(seed)
         self.namespace, self.copy = "test-shop", "test-copy"
         self.focus = f"{self.namespace}/{self.random.choice(['db', 'files'])}"
         self.world = World(cluster, self.random, directory.parent / "workstation")
-        self.repository = Repository(directory)
+        self.repository = Repository(directory, repository)
         self.model = Model(cluster, self.repository, seed, report)
         self.applications = Applications()
         self.snapshots: list[Snapshot] = []
         self.advice: list[str] = []  # the commands that the last command suggested
         self.recovered: set[str] = set()  # the claims that got a trashed or orphaned volume since their last backup
         self.explained: set[str] = set()  # the stranded claims about which the user has asked
+        self.outdated: dict[str, str] = {}  # the claims that a snapshot has given an older copy, with their newer data
+        self.themes = themes
+        self.block_labels: set[str] = set()  # the data of block volumes
+        self.has_schedule = False
+        self.kinds = ["local", "directory"]  # of the claims that the user creates
+        if themes.get("classes"):
+            cluster.lab.apply(*classes.storage_classes())
+            self.kinds += ["block", classes.RESERVED, classes.SAFE, classes.HAND_MADE]
+        if cluster.lab.topology.storage:
+            self.kinds += [classes.SHARED] * 2
 
-    def act(self, themes: Mapping[str, float]) -> None:
-        """Run one action. `themes` has a factor for the weights of each theme's actions."""
+    def act(self) -> None:
+        """Run one action."""
+        themes = self.themes
         self.explained.intersection_update(self.stranded())
         weights = [
             each.weight * (themes.get(each.theme, 0) if each.theme else 1) * (URGENCY if each.urgent_if(self) else 1)
@@ -123,7 +145,14 @@ class History:
     def unclaimed(self, *statuses: str) -> list[Copy]:
         """The volumes with these statuses that have or had data."""
         copies = [copy for copy in self.model.seen.copies if copy.status in statuses and copy.node]
-        return [copy for copy in copies if copy.directory in self.model.last_data and not copy.is_moving]
+        copies = [copy for copy in copies if copy.directory in self.model.last_data and not copy.is_moving]
+        by_hand = {copy.place for copy in self.model.seen.copies if copy.is_hand_made}
+        # `steer volume` handles neither hand-made volumes nor orphans on shared storage.
+        return [
+            copy
+            for copy in copies
+            if copy.place not in by_hand and (copy.node, copy.status) != (STORAGE_HOST, ORPHANED)
+        ]
 
     def choose_copy(self, *statuses: str) -> Copy | None:
         copies = self.unclaimed(*statuses)
@@ -189,6 +218,7 @@ class History:
         self._report.outcomes[" ".join([word for word in words if word.isalpha()][:2])][outcome] += 1
         place = f": {result.points[-1].id}" if outcome == "killed" and result.points else ""
         print(indent(f"{result.output[-2000:]}({outcome}{place})", "      "), flush=True)
+        self.model.hear(result.output)
         self.model.require("Traceback" not in result.output, "the command crashed")
         self.advice = [each for each in suggested_commands(result.output) if not READS_ONLY.match(each)]
         return result

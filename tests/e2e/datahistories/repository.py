@@ -2,39 +2,52 @@
 
 from __future__ import annotations
 
+import io
 import json
+import os
 import subprocess
+import tarfile
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from tests.e2e.datahistories import contents
-from tests.e2e.datahistories.cluster import Copy
+from tests.e2e.datahistories.copies import Copy
 from tests.support.restic import create_repository
 
 
 class Backup(NamedTuple):
-    """`claims` has the saved contents of each claim, and `labels` also those of the volumes without a claim."""
+    """`claims` has the saved contents of each claim, and `labels` also those of the volumes without a claim.
+
+    `live` has the labels that the backup itself records as copies of live files, and `archives` each label's restic
+    snapshot and file.
+    """
 
     id: str
     is_complete: bool
     claims: dict[str, str]
     labels: set[str]
+    live: set[str]
+    archives: dict[str, tuple[str, str]]
 
 
 class Repository:
     """`backups` has the finished backups by ID, oldest first. While `is_readable` is False, the user cannot open it."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, path: Path) -> None:
         self._directory = directory
+        self._path = path
         self.backups: dict[str, Backup] = {}
         self.is_readable = True
-        create_repository(directory / "repository", "secret")
+        create_repository(path, "secret")
+        owner = path.parent.stat()  # a member, if it makes scheduled backups
+        for file in (path, *path.rglob("*")):
+            os.chown(file, owner.st_uid, owner.st_gid)
 
     @property
     def environment(self) -> dict[str, str]:
         return {
-            "RESTIC_REPOSITORY": str(self._directory / "repository"),
+            "RESTIC_REPOSITORY": str(self._path),
             "RESTIC_PASSWORD": "secret" if self.is_readable else "mistyped",
             "RESTIC_CACHE_DIR": str(self._directory / "cache"),
         }
@@ -62,7 +75,19 @@ class Repository:
             if volume.startswith("pvc-")
         }
         claims = {key: saved[copy.name] for key, copy in volumes.items() if copy.name in saved}
-        return Backup(name, "status=Complete" in archives["cluster"]["tags"], claims, set(saved.values()))
+        with tarfile.open(fileobj=io.BytesIO(self._restic("dump", archives["cluster"]["id"], "/cluster.tar"))) as tar:
+            manifest = json.load(tar.extractfile("backup.json"))
+        live = {saved[volume["name"]] for volume in manifest["volumes"] if volume["liveReason"]}
+        files = {label: (archives[volume]["id"], f"/{volume}.tar") for volume, label in saved.items()}
+        return Backup(name, "status=Complete" in archives["cluster"]["tags"], claims, set(saved.values()), live, files)
+
+    def archive(self, backup: Backup, label: str) -> bytes:
+        return self._restic("dump", *backup.archives[label])
+
+    def is_only_live(self, label: str) -> bool:
+        """Whether backups have this label, but only as copies of live files."""
+        backups = [backup for backup in self.backups.values() if label in backup.labels]
+        return bool(backups) and all(label in backup.live for backup in backups)
 
     def _restic(self, *arguments: str) -> bytes:
         environment = self.environment | {"RESTIC_PASSWORD": "secret"}

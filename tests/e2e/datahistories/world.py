@@ -19,7 +19,7 @@ from lab import hosts
 from lab.topology import RAFT_PORT, Host
 from steersman.types import Node
 from steersman_cli.machine import nodepages
-from steersman_common.localvolumes import DEFAULT_PARENT
+from steersman_common.localvolumes import DEFAULT_PARENT, SHARED_PATH
 from tests.e2e.ageing.events import DAY, Events, faketime, set_clock
 from tests.e2e.datahistories.cluster import SmallDiskLab
 from tests.e2e.raised import eventually
@@ -50,6 +50,8 @@ class World(Events):
             for node in ready:
                 status, body = self.lab.client.call(lambda client, name=node: nodepages.read(client, name, "healthz"))
                 assert status == 200, f"{node}: {body}"
+                if self.topology.storage:
+                    self.lab.on(node, f"mountpoint {SHARED_PATH}")
             return True
 
         eventually(has_noticed, "the control plane knows which nodes are running", every=0.5)

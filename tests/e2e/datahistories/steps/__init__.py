@@ -1,5 +1,31 @@
 """The actions of a history: a user's commands, each with the result that the user expects, and the world's events."""
 
-from tests.e2e.datahistories.steps import advice, applications, backups, claims, hosts, powercuts, volumes
+from tests.e2e.datahistories.steps import (
+    advice,
+    applications,
+    backups,
+    claims,
+    databases,
+    deadnodes,
+    handmade,
+    hosts,
+    operated,
+    powercuts,
+    pruning,
+    volumes,
+)
 
-__all__ = ["advice", "applications", "backups", "claims", "hosts", "powercuts", "volumes"]
+__all__ = [
+    "advice",
+    "applications",
+    "backups",
+    "claims",
+    "databases",
+    "deadnodes",
+    "handmade",
+    "hosts",
+    "operated",
+    "powercuts",
+    "pruning",
+    "volumes",
+]

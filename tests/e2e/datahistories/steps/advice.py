@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from steersman_common import localvolumes as local
 from steersman_common.trash import PERIOD, TRASHED
-from tests.e2e.datahistories.cluster import Copy
+from tests.e2e.datahistories.copies import Copy
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import volumes
 from tests.e2e.raised import eventually

@@ -5,9 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from steersman_common.trash import TRASHED
+from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.history import History, action
-from tests.e2e.datahistories.steps import advice, claims, volumes
+from tests.e2e.datahistories.model import LIVE
+from tests.e2e.datahistories.repository import Backup
+from tests.e2e.datahistories.steps import advice, claims, pruning, volumes
+
+NEVER = "0 0 29 2 *"  # a backup that starts by itself would belong to no step
 
 
 def _saved_claims(user: History) -> set[str]:
@@ -21,29 +26,48 @@ def _can_be_rescued(user: History) -> bool:
 
 @action(0.7, urgent_if=lambda user: not user.repository.backups)
 def back_up(user: History) -> None:
+    judge_new(user, user.steer("backup create", writes=25).status)
+
+
+def judge_new(user: History, status: int) -> list[Backup]:
+    """Check the backups that the last command has made, and return them."""
     model = user.model
-    result = user.steer("backup create", writes=25)
     backups = user.repository.read(model.seen.volumes)
-    model.require(any(backup.is_complete for backup in backups) or result.status, "no complete backup is listed")
+    model.require(any(backup.is_complete for backup in backups) or status, "no complete backup is listed")
     is_healthy = WAITING not in (*model.seen.claims.values(), *(copy.contents for copy in model.seen.copies))
     is_healthy &= user.is_calm() and not model.seen.held
-    model.require(result.status <= 0 or not is_healthy, "the backup failed, although no data is missing")
+    by_hand = {key for key, volume in model.seen.volumes.items() if volume.is_hand_made}  # the user has excluded them
+    model.require(status <= 0 or not is_healthy, "the backup failed, although no data is missing")
     for backup in backups:
         wrong = {key: saved for key, saved in backup.claims.items() if saved != model.contents(key)}
         model.require(not wrong, f"the backup has other data than the claims: {wrong}")
-        lacking = model.with_data().keys() - backup.claims.keys()
+        lacking = model.with_data().keys() - backup.claims.keys() - by_hand
         model.require(not (lacking and backup.is_complete), f"the backup is Complete without {sorted(lacking)}")
+        if backup.live and user.repository.is_readable:
+            lines = [line for line in user.steer("backup list").output.splitlines() if backup.id in line]
+            model.require(any(map(LIVE.search, lines)), f"nothing says that {backup.id} has copies of live files")
+    return backups
 
 
 @action(0.5)
 def prune(user: History) -> None:
     """The nightly job."""
     back_up(user)
-    needed = _saved_claims(user) & {key for key, contents in user.model.seen.claims.items() if contents != EMPTY}
-    user.steer("backup prune --keep 1", writes=10)
+    earlier = [*user.repository.backups.values()]
+    result = user.steer("backup prune --keep 1", writes=10)
     user.repository.read(user.model.seen.volumes)
-    lacking = needed.difference(*(backup.claims for backup in user.repository.backups.values()))
-    user.model.require(not lacking, f"the last backup of {sorted(lacking)} was deleted")
+    pruning.judge(user, earlier, result.output)
+
+
+@action(1, "schedules", urgent_if=lambda user: not user.has_schedule)
+def run_schedule(user: History) -> None:
+    """A schedule that fails is deleted, because it would try again during later steps."""
+    earlier = [*user.repository.backups.values()]
+    result = user.steer("backup schedule run" if user.has_schedule else f"backup schedule set '{NEVER}' --keep 1")
+    user.has_schedule = not result.status
+    if result.status:
+        user.steer("backup schedule delete")
+    pruning.judge(user, [*earlier, *judge_new(user, result.status)], result.output)
 
 
 @action(0.15, "repository", urgent_if=lambda user: not user.repository.is_readable)
@@ -135,6 +159,24 @@ def rehearse_restore(user: History) -> None:
         _restore(user, f"{backups[-1].id} --claim {key} --into {target}", {target: backups[-1].claims[key]}, {})
         if user.model.contents(target) != GONE and user.chance(0.8):
             user.steer(f"delete {claims.named(target)}", {target: GONE})
+
+
+@action(1.5, "classes")
+def restore_into_class(user: History) -> None:
+    """The user creates a claim of any kind, and restores a backup into it."""
+    backup, saved = _choose_backup(user)
+    if not (source := user.choose(key for key, label in saved.items() if label != EMPTY)):
+        return
+    model, kind, is_calm = user.model, user.random.choice(user.kinds), user.is_calm()
+    key = claims.create(user, kind, kind, claims.size_for(user, saved[source]))
+    result = user.steer(f"backup restore {backup} --claim {source} --into {key}", {key: saved[source]}, writes=14)
+    may_fail = not is_calm or kind == classes.HAND_MADE or (kind == "block") != (saved[source] in user.block_labels)
+    model.require(result.status <= 0 or may_fail, f"the data cannot be restored into a claim of the kind {kind}")
+    if not result.status:
+        claims.fill(user, key)
+    if result.status or user.chance(0.6):
+        user.cluster.stop(key)
+        user.steer(f"delete {claims.named(key)}", {key: GONE})
 
 
 def _restore_all(user: History, target: str) -> None:

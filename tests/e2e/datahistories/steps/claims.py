@@ -3,34 +3,118 @@
 from __future__ import annotations
 
 import json
+import re
+from collections.abc import Collection
+from contextlib import suppress
 
 from steersman import quantity
 from steersman.document import Document
+from steersman_common.localvolumes import DEFAULT_PARENT
 from steersman_common.trash import ERASING, PERIOD, TRASHED
-from tests.e2e.datahistories.cluster import ORPHANED, VOLUMES
+from tests.e2e.datahistories import classes, database
+from tests.e2e.datahistories.cluster import VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, PLAIN, SHAPES, WAITING
+from tests.e2e.datahistories.copies import HAND_MADE_PREFIX, ORPHANED, Copy
+from tests.e2e.datahistories.disks import DISK_MIB
 from tests.e2e.datahistories.history import History, action
+from tests.e2e.datahistories.model import PRESSURE_SHARE
 from tests.e2e.raised import eventually
+from tests.support.patience import PATIENCE_S
 
 # The application's claims: a disk image, and a directory that may hold more than its size.
-CLASSES = {"db": ("local", "8Mi"), "files": ("local-path", "1Mi")}
+CLAIM_KINDS = {"db": ("local", "8Mi"), "files": ("directory", "1Mi")}
+SHAPE_BYTES = 12 << 20  # the most that a write of any shape adds to a disk
+NEWER = re.compile("newer", re.IGNORECASE)
 
 
 def named(key: str) -> str:
     return "pvc {1} -n {0}".format(*key.split("/"))
 
 
-def _manifest(name: str, storage_class: str, size: str, **spec: object) -> Document:
-    spec |= {
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": size}},
-        "storageClassName": storage_class,
-    }
-    return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
-
-
 def _size(user: History, key: str) -> int:
     return quantity.units(user.claim(key)["spec"]["resources"]["requests"]["storage"])
+
+
+def size_for(user: History, label: str) -> str:
+    """The size of a claim that can take this data."""
+    return database.CLAIM_SIZE if user.model.ledger.has_database(label) else "16Mi"
+
+
+def create(user: History, prefix: str, kind: str, size: str) -> str:
+    """Create an empty claim, and return its key."""
+    name = f"{prefix}-{user.model.steps}"
+    if kind == classes.HAND_MADE:
+        node = user.choose_node(filter(user.cluster.is_reachable, user.cluster.disks))
+        if node:
+            directory = f"{HAND_MADE_PREFIX}{user.model.steps}"
+            user.cluster.disks[node].path_of(f"{DEFAULT_PARENT}/{directory}").mkdir()
+            return create_by_hand(user, name, Copy(node, directory, EMPTY))
+        kind = "directory"
+    return _apply(user, classes.claim(name, kind, size), EMPTY)
+
+
+def create_by_hand(user: History, name: str, directory: Copy) -> str:
+    """Create a PersistentVolume for a directory, and a claim that backups leave out. Returns the claim's key."""
+    user.cluster.lab.apply(classes.hand_made_volume(name, *directory.place))
+    claim = classes.claim(name, classes.HAND_MADE, "16Mi", volumeName=name)
+    claim["metadata"]["annotations"] = {"steersman.io/backup": "false"}
+    return _apply(user, claim, directory.contents)
+
+
+def recreate(user: History, claim: Document) -> None:
+    """Create a deleted claim again, as its StatefulSet would."""
+    size = claim["spec"]["resources"]["requests"]["storage"]
+    manifest = classes.claim(claim["metadata"]["name"], classes.kind_of(claim), size)
+    manifest["metadata"] |= {key: claim["metadata"][key] for key in claim["metadata"].keys() & {"labels"}}
+    _apply(user, manifest, EMPTY)
+
+
+def _apply(user: History, claim: Document, contents: str) -> str:
+    name = claim["metadata"]["name"]
+    key = user.focus = f"{user.namespace}/{name}"
+    user.steer(f"apply -n {user.namespace} -f {user.file(f'{name}.json', claim)}", {key: contents})
+    return key
+
+
+def _newer_copies(user: History, key: str) -> list[Copy]:
+    """The copies on other nodes that pods wrote to after they had the same data as the claim."""
+    model, volume = user.model, user.model.seen.volumes.get(key)
+    return [
+        copy
+        for copy in model.seen.with_data
+        if volume and copy.node != volume.node and copy.contents != volume.contents
+        if model.origin(copy.contents) == model.origin(volume.contents)
+        if not model.descends(volume.contents, copy.contents)
+    ]
+
+
+def _is_bound(user: History, key: str) -> bool:
+    return user.claim(key)["status"]["phase"] == "Bound"
+
+
+def _warnings(user: History, key: str) -> list[str]:
+    """The messages of a claim's Warning events, and of its volume's."""
+    uid = user.claim(key)["metadata"]["uid"]
+    events = user.client.list("events", "", fields="type=Warning")
+    return [each["message"] for each in events if uid in str(each["involvedObject"])]
+
+
+def _warns_of_newer_data(user: History, key: str) -> bool:
+    return bool(NEWER.search(f"{user.claim(key)['status'].get('conditions')} {_warnings(user, key)}"))
+
+
+def must_start(user: History, key: str) -> bool:
+    """Whether nothing gives a claim's pod a reason to wait."""
+    model, volume = user.model, user.model.seen.volumes.get(key)
+    if model.contents(key) in (GONE, WAITING) or key in model.seen.held or not user.is_reachable(key):
+        return False
+    if volume and any(c.directory == volume.directory and c.is_moving for c in model.seen.copies):
+        return False
+    if volume and any(c.place == volume.place and c.status == TRASHED for c in model.seen.copies):
+        return False
+    if _newer_copies(user, key) and (key in user.outdated or _warns_of_newer_data(user, key)):
+        return False
+    return model.contents(key) != EMPTY or user.is_calm()
 
 
 def fill(user: History, key: str) -> None:
@@ -38,40 +122,57 @@ def fill(user: History, key: str) -> None:
     model, volume = user.model, user.model.seen.volumes.get(key)
     if model.contents(key) == GONE:
         return
-    is_moving = any(copy.is_moving and copy.directory == volume.directory for copy in model.seen.copies if volume)
-    must_start = model.contents(key) != WAITING and user.is_reachable(key) and key not in model.seen.held
-    must_start &= not is_moving and (model.contents(key) != EMPTY or user.is_calm())
     # After a snapshot was restored, a claim without a volume may find the one that it got later.
     own_directory = f"pvc-{user.claim(key)['metadata']['uid']}"
     expected = model.allowed[key] | {
         c.contents for c in model.seen.copies if c.directory == own_directory and not volume
     }
-    model.begin(f"start a pod on {key}")
-    if not user.cluster.start(key, may_wait=not must_start):
-        model.require(not must_start, "the pod does not start")
-        user.cluster.stop(key)
-        model.judge(1, {}, {key: expected}, writer=key)
+    is_shared = volume and volume.storage_class == classes.SHARED
+    node = user.random.choice([*filter(user.cluster.is_on, user.cluster.disks)]) if is_shared else ""
+    model.begin(f"start a pod on {key}{f' on {node}' * bool(node)}")
+    is_due = must_start(user, key)
+    has_started = user.cluster.start(key, may_wait=not is_due, node=node)
+    _require_warning_if_outdated(user, key)
+    if has_started:
+        overwrite(user, key, expected, stop=user.chance(0.8))
         return
-    shape = user.random.choice([*SHAPES]) if _fits_any_shape(user, key) else PLAIN
-    label = f"rows-{model.steps:03}-{shape}"
+    model.require(not is_due, "the pod does not start")
+    user.cluster.stop(key)
+    model.judge(1, {}, {key: expected}, writer=key)
+
+
+def _require_warning_if_outdated(user: History, key: str) -> None:
+    """After a snapshot has given a claim an old copy, the claim says that a running node has newer data."""
+    latest = user.outdated.pop(key, "")
+    for copy in _newer_copies(user, key):
+        if copy.contents == latest and user.cluster.is_reachable(copy.node) and user.is_reachable(key):
+            with suppress(AssertionError):
+                eventually(lambda: _warns_of_newer_data(user, key), "a warning", PATIENCE_S / 5)
+            user.model.require(_warns_of_newer_data(user, key), f"the claim has an old copy, and no warning of {copy}")
+
+
+def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool) -> str:
+    """Write new bytes through a claim's running pod, and return their label."""
+    model, volume = user.model, user.cluster.look().volumes[key]
+    disk = user.cluster.disks.get(volume.node)
+    is_block = classes.kind_of(user.claim(key)) == "block"
+    is_small = volume.is_image and _size(user, key) < 8 << 20
+    is_plain = is_block or is_small or (disk and disk.headroom()[0] < SHAPE_BYTES)
+    label = f"rows-{model.steps:03}-{PLAIN if is_plain else user.random.choice([*SHAPES])}"
     print(f"      writes {label}", flush=True)
     found = user.cluster.replace_contents(key, label, long_path=user.chance(0.1))
     model.require(found in expected, f"the pod found {found} instead of {' or '.join(sorted(expected))}")
     model.parents[label] = found
-    if user.chance(0.8):
+    if is_block:
+        user.block_labels.add(label)
+    if stop:
         user.cluster.stop(key)
-    written = user.cluster.look().volumes[key]
-    model.give_up([written._replace(contents=found)])
+    model.give_up([volume._replace(contents=found)])
     model.judge(0, {key: label}, writer=key)
-    if (disk := user.cluster.disks[written.node]).is_low:
+    if disk and min(disk.headroom(PRESSURE_SHARE)) < 0:
         disk.make_room()
         model.judge(0, {})
-
-
-def _fits_any_shape(user: History, key: str) -> bool:
-    volume = user.cluster.look().volumes[key]
-    is_image = (user.cluster.disks[volume.node].directory / f"{volume.directory}.img").exists()
-    return not is_image or _size(user, key) >= 8 << 20
+    return label
 
 
 def _is_saved(user: History) -> bool:
@@ -87,40 +188,86 @@ def write(user: History) -> None:
 @action(urgent_if=lambda user: not user.model.with_data())
 def reinstall(user: History) -> None:
     user.cluster.lab.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": user.namespace}})
-    for name, (storage_class, size) in CLASSES.items():
+    for name, (kind, size) in CLAIM_KINDS.items():
         if user.model.contents(key := f"{user.namespace}/{name}") == GONE:
-            manifest = user.file(f"{name}.json", _manifest(name, storage_class, size))
             is_first = key not in user.model.previous
-            user.steer(f"apply -n {user.namespace} -f {manifest}", {key: EMPTY})
+            _apply(user, classes.claim(name, kind, size), EMPTY)
             if is_first or user.chance(0.5):
                 fill(user, key)
 
 
-@action(0.7, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
-def clone(user: History) -> None:
+@action(1.5, "classes")
+def add_claim(user: History) -> None:
+    kind = user.random.choice(user.kinds)
+    fill(user, create(user, kind, kind, "16Mi"))
+
+
+def _clone(user: History, source: str, kind: str, size: int) -> None:
     """The clone is made for its first pod. It is deleted if that pod does not start, so that it cannot appear later."""
-    if not (source := user.choose(user.model.with_data())):
-        return
     model, (namespace, name) = user.model, source.split("/")
-    key, contents, spec = f"{namespace}/clone-{model.steps}", model.contents(source), user.claim(source)["spec"]
+    key, contents = f"{namespace}/clone-{model.steps}", model.contents(source)
+    is_calm = user.is_calm() and must_start(user, source)
     reference = {"kind": "PersistentVolumeClaim", "name": name}
-    manifest = _manifest(
-        key.partition("/")[2], spec["storageClassName"], str(_size(user, source)), dataSource=reference
-    )
-    model.begin(f"clone {source} as {key}")
-    user.client.create(manifest, namespace=namespace)
+    model.begin(f"clone {source} as {key}, of the kind {kind}")
+    user.client.create(classes.claim(key.partition("/")[2], kind, str(size), dataSource=reference), namespace=namespace)
     has_started = user.cluster.start(key, may_wait=True)
+    if not has_started and is_calm:
+        with suppress(AssertionError):
+            eventually(lambda: _is_bound(user, key) or _warnings(user, key), "a result", PATIENCE_S / 4)
+        model.require(_is_bound(user, key) or _warnings(user, key), "the clone is Pending, and no event says why")
+        if _is_bound(user, key):
+            has_started = user.cluster.start(key)
+            model.require(has_started, "the clone is Bound, but no pod can use it")
     user.cluster.stop(key)
     model.judge(0 if has_started else 1, {key: contents})
+    if has_started and kind == classes.SHARED:
+        fill(user, key)
     if not has_started or user.chance(0.7):
+        user.cluster.stop(key)
         user.steer(f"delete {named(key)}", {key: GONE})
+
+
+@action(0.7, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
+def clone(user: History) -> None:
+    if source := user.choose(user.model.with_data()):
+        _clone(user, source, classes.kind_of(user.claim(source)), _size(user, source))
+
+
+@action(1.5, "classes")
+def clone_into_class(user: History) -> None:
+    if source := user.choose(user.model.with_data()):
+        size = max(_size(user, source), quantity.units(size_for(user, user.model.contents(source))))
+        _clone(user, source, user.random.choice([kind for kind in user.kinds if kind != classes.HAND_MADE]), size)
+
+
+def _request(user: History, key: str, size: int) -> int:
+    patch = json.dumps({"spec": {"resources": {"requests": {"storage": str(size)}}}})
+    return user.steer(f"patch {named(key)} -p '{patch}'", writes=2).status
 
 
 @action(0.5)
 def resize(user: History) -> None:
     if key := user.choose(user.model.with_data()):
-        patch = json.dumps({"spec": {"resources": {"requests": {"storage": str(_size(user, key) + (2 << 20))}}}})
-        user.steer(f"patch {named(key)} -p '{patch}'", writes=2)
+        _request(user, key, _size(user, key) + (2 << 20))
+
+
+@action(0.7, "classes")
+def resize_impossibly(user: History) -> None:
+    """The volume stays usable. The claim is then erased, because other steps could not copy a claim of this size."""
+    model = user.model
+    if not (key := user.choose(key for key in model.with_data() if must_start(user, key))):
+        return
+    sizes = [_size(user, key) // 2, 100 << 40]  # ext4 has no files of 100 TiB
+    if model.seen.volumes[key].storage_class == classes.RESERVED:
+        sizes += [2 * DISK_MIB << 20] * 2
+    _request(user, key, size := user.random.choice(sizes))
+    fill(user, key)
+    if _size(user, key) == size:
+        volume = model.seen.volumes[key]
+        user.cluster.stop(key)
+        user.steer(f"delete {named(key)}", {key: GONE})
+        model.give_up([volume])
+        user.steer(f"volume delete {volume.name} --yes")
 
 
 @action(1.5)

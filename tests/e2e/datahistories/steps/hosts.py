@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import time
 from copy import deepcopy
 
 from steersman_common.trash import TRASHED
-from tests.e2e.datahistories.cluster import ORPHANED
-from tests.e2e.datahistories.contents import EMPTY, FILE_BYTES, WAITING
+from tests.e2e.datahistories.contents import EMPTY, FILE_BYTES, GONE, WAITING
+from tests.e2e.datahistories.copies import ORPHANED
+from tests.e2e.datahistories.disks import DISK_MIB
 from tests.e2e.datahistories.history import History, Snapshot, action
-from tests.e2e.datahistories.steps import advice
+from tests.e2e.datahistories.model import ERASURE_S
+from tests.e2e.datahistories.steps import advice, claims
 
 CANNOT_TELL = "Cannot tell which data"
+LARGE_SIZE = f"{DISK_MIB // 8}Mi"  # its disk image takes this space at once
+HEADROOM_BYTES = 8 << 20  # a disk that is filled to a level is not under pressure
 
 
 def _running(user: History) -> list[str]:
@@ -39,13 +44,22 @@ def _lose_disk(user: History, node: str) -> dict[str, list[str]]:
 # --- nodes ---
 
 
+def switch_off(user: History, node: str) -> None:
+    user.model.begin(f"{node} is powered off")
+    user.world.power_off(node)
+    user.model.judge(0, {})
+
+
+def switch_on(user: History, node: str) -> None:
+    user.model.begin(f"{node} is powered on")
+    user.world.power_on(node)
+    user.model.judge(0, {})
+
+
 @action(1.2, "nodes")
 def power_off(user: History) -> None:
     if len(_running(user)) > 1:
-        node = user.choose_node(_running(user))
-        user.model.begin(f"{node} is powered off")
-        user.world.power_off(node)
-        user.model.judge(0, {})
+        switch_off(user, user.choose_node(_running(user)))
 
 
 def _has_been_replaced(user: History) -> bool:
@@ -56,9 +70,7 @@ def _has_been_replaced(user: History) -> bool:
 @action(1.2, urgent_if=_has_been_replaced)
 def power_on(user: History) -> None:
     if node := user.choose_node(_off(user)):
-        user.model.begin(f"{node} is powered on")
-        user.world.power_on(node)
-        user.model.judge(0, {})
+        switch_on(user, node)
 
 
 @action(2, urgent_if=_unready)
@@ -99,8 +111,10 @@ def remove_node(user: History) -> None:
     if _running(user) == [node]:
         return
     user.cluster.stop(*model.seen.claims)
+    model.give_up(copy for copy in model.seen.copies if copy.node == node and copy.is_hand_made and not copy.claim)
     is_cleared = not user.steer(f"volume check-removal {node}").status
     unique = [copy for copy in model.seen.with_data if copy.node == node and model.is_newest(copy)]
+    unique = [copy for copy in unique if copy.claim or not copy.is_hand_made]  # no object names the other directories
     model.require(not (is_cleared and unique), f"the check passes, but {node} has {', '.join(map(str, unique))}")
     command = f"lab remove-host {node} --name={user.cluster.lab.topology.name}"
     refusal = _remove(user, node, command)
@@ -181,6 +195,30 @@ def crowd_disks(user: History) -> None:
     user.model.judge(0, {})
 
 
+@action(1, "levels")
+def fill_disks(user: History) -> None:
+    """The disks are as full as those of many installed hosts, and no pod is evicted."""
+    percent = user.random.choice([60, 70, 76, 79, 82, 85, 88])
+    user.model.begin(f"the disks are up to {percent}% full")
+    for disk in user.cluster.disks.values():
+        disk.fill(percent / 100, HEADROOM_BYTES)
+    user.model.judge(0, {})
+
+
+@action(1, "levels")
+def delete_on_full_disk(user: History) -> None:
+    """Nothing writes after the deletion, so the trash keeps the data unless the deletion says otherwise."""
+    if user.is_calm() and user.chance(0.5):
+        claims.fill(user, claims.create(user, "large", "local", LARGE_SIZE))
+    if not (key := user.choose(filter(user.is_reachable, user.model.with_data()))):
+        return
+    fill_disks(user)
+    user.cluster.stop(key)
+    user.steer(f"delete {claims.named(key)}", {key: GONE})
+    time.sleep(ERASURE_S)
+    user.model.judge(0, {})
+
+
 @action(1, urgent_if=lambda user: any(disk.is_crowded for disk in user.cluster.disks.values()))
 def make_room(user: History) -> None:
     if crowded := [disk for disk in user.cluster.disks.values() if disk.is_crowded]:
@@ -218,7 +256,14 @@ def restore_snapshot(user: History) -> None:
     user.world.restore_state(snapshot.file)
     user.applications, user.advice = deepcopy(snapshot.applications), []
     model.last_data |= {key: volume.contents for key, volume in snapshot.volumes.items() if volume.contents != EMPTY}
+    latest = model.with_data()
     model.judge(0, {}, free=None)
+    user.outdated = {
+        key: latest[key]
+        for key, label in model.with_data().items()
+        if latest.get(key, label) != label and model.descends(latest[key], label)
+    }
+    user.has_schedule = False  # a restored schedule is suspended
     user.explained.clear()
     model.previous = dict(model.seen.claims)
     model.allowed.clear()

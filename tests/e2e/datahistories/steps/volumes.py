@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 
 from steersman_common.trash import TRASHED
-from tests.e2e.datahistories.cluster import ORPHANED, VOLUMES, Copy
+from tests.e2e.datahistories.cluster import VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
+from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy
 from tests.e2e.datahistories.history import UNCONFIRMED, History, action
 from tests.e2e.datahistories.steps import claims
 
@@ -14,7 +15,11 @@ MAY_BE_NEWEST = re.compile(r"newest|only copy")
 UNCLAIMED = (TRASHED, ORPHANED, "Released", "Available")
 
 
-def _bring_back(user: History, verb: str, copy: Copy, flags: str = "") -> None:
+def _node_flag(copy: Copy) -> str:
+    return "" if copy.node == STORAGE_HOST else f"--node {copy.node}"
+
+
+def bring_back(user: History, verb: str, copy: Copy, flags: str = "") -> None:
     """Give a volume a claim. If its data is gone, the command must fail or warn."""
     model, name = user.model, user.claim_of(copy).partition("/")[2]
     if not name or (model.contents(f"{user.namespace}/{name}") != GONE and user.chance(0.9)):
@@ -36,7 +41,7 @@ def restore_from_trash(user: History) -> None:
     if not user.unclaimed(TRASHED):
         claims.delete(user)
     if copy := user.choose_copy(TRASHED):
-        _bring_back(user, "restore", copy)
+        bring_back(user, "restore", copy)
 
 
 def erase_copy(user: History, copy: Copy, command: str) -> None:
@@ -44,7 +49,8 @@ def erase_copy(user: History, copy: Copy, command: str) -> None:
     model = user.model
     prompt = user.execute(command)
     model.judge(prompt.status, {})
-    if "--yes" not in prompt.output or copy.directory not in prompt.output or copy.node not in prompt.output:
+    names = [copy.directory] if copy.node == STORAGE_HOST else [copy.directory, copy.node]
+    if not all(word in prompt.output for word in ("--yes", *names)):
         return
     if model.is_newest(copy):
         model.require(MAY_BE_NEWEST.search(prompt.output), f"the prompt does not say that {copy} may be the newest")
@@ -56,7 +62,7 @@ def erase_copy(user: History, copy: Copy, command: str) -> None:
 @action(0.7)
 def erase(user: History) -> None:
     if copy := user.choose_copy(*UNCLAIMED):
-        erase_copy(user, copy, f"volume delete {copy.name} --node {copy.node}")
+        erase_copy(user, copy, f"volume delete {copy.name} {_node_flag(copy)}")
 
 
 @action(0.7)
@@ -76,7 +82,7 @@ def adopt(user: History) -> None:
     if not user.unclaimed(ORPHANED, "Released"):
         release(user)
     if copy := user.choose_copy(ORPHANED, "Released", "Available"):
-        _bring_back(user, "adopt", copy, f"--node {copy.node}")
+        bring_back(user, "adopt", copy, _node_flag(copy))
 
 
 def give_up_leftovers(user: History, key: str) -> None:
@@ -105,6 +111,7 @@ def move(user: History) -> None:
         volume, copies = user.model.seen.volumes[key], user.model.seen.copies
         is_taken = any(copy.directory == volume.directory and copy.node != volume.node for copy in copies)
         may_fail = not is_stopped or not user.is_calm() or is_taken or volume.contents == WAITING
+        may_fail |= volume.is_hand_made or volume.node == STORAGE_HOST
         give_up_leftovers(user, key)
         result = user.steer(f"volume move {key}", {key: user.model.contents(key)}, writes=22)
         user.model.require(result.status <= 0 or may_fail, "an unused volume cannot be moved")
@@ -121,7 +128,11 @@ def list_volumes(user: History) -> None:
     """The listing has every copy, or names the node that it could not search."""
     output = user.steer("volume list").output
     for copy in user.model.seen.with_data:
-        if user.cluster.is_reachable(copy.node) and not copy.is_hidden:
+        if copy.is_hand_made or copy.node == STORAGE_HOST:
+            user.model.require(
+                copy.status == ORPHANED or copy.is_hand_made or copy.name in output, f"{copy} is not listed"
+            )
+        elif user.cluster.is_reachable(copy.node) and not copy.is_hidden:
             user.model.require(re.search(rf"{copy.directory}.* {copy.node} ", output), f"{copy} is not listed")
         elif copy.node in user.model.seen.ready:
             user.model.require(copy.node in output, f"nothing says that {copy.node} may have data")

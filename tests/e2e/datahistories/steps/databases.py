@@ -1,0 +1,67 @@
+"""PostgreSQL runs on a claim while it is backed up. It runs only during this action, so other steps stay cheap."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+from steersman.types import Pod
+from tests.e2e.datahistories import classes, database
+from tests.e2e.datahistories.contents import EMPTY
+from tests.e2e.datahistories.history import History, action
+from tests.e2e.datahistories.steps import backups, claims, hosts
+
+
+def _with_database(user: History) -> list[str]:
+    return [key for key, label in user.model.with_data().items() if user.model.ledger.rows(label) is not None]
+
+
+def _choose_claim(user: History) -> str:
+    if keys := _with_database(user):
+        return user.choose(keys)
+    kinds = [kind for kind in user.kinds if kind not in ("block", classes.HAND_MADE)]
+    return claims.create(user, "pg", user.random.choice(["local", *kinds]), database.CLAIM_SIZE)
+
+
+def _back_up_under_load(user: History, label: str, client: database.Client) -> None:
+    """Only backups get this label's data, so its rows in the ledger are those from before the backup began."""
+    model, earlier = user.model, set(user.repository.backups)
+    if earlier and user.chance(0.5):
+        hosts.fill_disks(user)
+    model.ledger.record(label, client.acknowledged)
+    rows = model.ledger.rows(label)
+    nightly = backups.run_schedule if user.themes.get("schedules") else backups.prune
+    user.random.choice([backups.back_up, backups.prune, nightly])(user)
+    for backup in user.repository.backups.values():
+        if backup.id in earlier or label not in backup.labels:
+            continue
+        if problem := database.examine(user.repository.archive(backup, label), rows):
+            print(f"      {backup.id} is torn: {problem}", flush=True)
+            model.ledger.record_torn(label)
+            model.require(label in backup.live, f"{backup.id} passes for consistent, but {problem}")
+
+
+@action(2, "database", urgent_if=lambda user: not _with_database(user))
+def back_up_database(user: History) -> None:
+    model = user.model
+    hosts.make_room(user)
+    if not user.is_calm() or not claims.must_start(user, key := _choose_claim(user)):
+        return
+    rows = model.ledger.rows(model.contents(key))
+    if rows is None and model.contents(key) != EMPTY:
+        return
+    model.begin(f"start PostgreSQL on {key}")
+    assert user.cluster.start(key, sidecar=database.sidecar(user.directory, is_new=rows is None)), (
+        "PostgreSQL does not start"
+    )
+    pod = user.client.get(Pod, *reversed(key.split("/")))
+    with closing(database.Client(user.cluster.lab, pod.spec.node_name, pod.status.pod_ip)) as client:
+        problem = database.compare(client.acknowledged, rows or ())
+        model.require(not problem, problem)
+        _back_up_under_load(user, claims.overwrite(user, key, {model.contents(key)}, stop=False), client)
+    model.begin(f"stop PostgreSQL on {key}")
+    model.ledger.record(claims.overwrite(user, key, {model.contents(key)}, stop=True), client.acknowledged)
+    user.focus = key
+    if user.chance(0.6):
+        if user.chance(0.8):
+            hosts.make_room(user)
+        backups.restore_claim(user)
