@@ -19,7 +19,8 @@ from random import Random
 from textwrap import indent
 from typing import NamedTuple
 
-from steersman.document import Document
+from steersman.document import Document, annotations_of
+from steersman_common.volumedata import HELD
 from tests.e2e.advice import suggested_commands
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.cluster import CLAIMS, SmallDiskLab
@@ -184,6 +185,14 @@ class History:
             for key, contents in seen.claims.items()
             if contents == WAITING or (contents not in NO_DATA and not self.is_reachable(key))
         ]
+
+    def is_outdated(self, key: str) -> bool:
+        """Whether a claim keeps its pods waiting because another node has a copy of its data."""
+        volume = self.model.seen.volumes.get(key)
+        if not volume or HELD not in annotations_of(self.claim(key)):
+            return False
+        others = [copy for copy in self.model.seen.with_data if copy.place != volume.place]
+        return any(self.model.origin(copy.contents) == self.model.origin(volume.contents) for copy in others)
 
     def is_calm(self) -> bool:
         """Whether nothing outside the cluster gives a command a reason to fail."""

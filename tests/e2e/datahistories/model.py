@@ -36,7 +36,7 @@ from tests.support.patience import PATIENCE_S
 
 ERASURE_S = 3.0  # a node measures its disks every second, and then asks the control plane
 PRESSURE_SHARE = 0.01  # of a disk: this close to its eviction threshold, a node may erase trash to spare its pods
-NOT_KEPT = re.compile(r"not be kept|not kept|is erased")
+NOT_KEPT = re.compile(r"its data (is|may be) erased")
 LIVE = re.compile(r"\blive\b", re.IGNORECASE)
 RESTORES = re.compile(r"steer (backup restore|node recover)")
 

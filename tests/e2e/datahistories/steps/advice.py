@@ -36,7 +36,7 @@ def follow(user: History, command: str) -> None:
             volumes.erase_copy(user, copies[0], command.replace(" --yes", ""))
         return
     user.cluster.stop(*model.seen.claims)
-    working = model.with_data().keys() - user.stranded()
+    working = model.with_data().keys() - {*user.stranded(), *filter(user.is_outdated, model.with_data())}
     for key in working if command.startswith("volume move") else ():
         volumes.give_up_leftovers(user, key)
     result = user.execute(command)

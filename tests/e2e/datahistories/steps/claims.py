@@ -24,7 +24,7 @@ from tests.support.patience import PATIENCE_S
 # The application's claims: a disk image, and a directory that may hold more than its size.
 CLAIM_KINDS = {"db": ("local", "8Mi"), "files": ("directory", "1Mi")}
 SHAPE_BYTES = 12 << 20  # the most that a write of any shape adds to a disk
-NEWER = re.compile("newer", re.IGNORECASE)
+NEWER = re.compile("newer|other.?copy|other changes", re.IGNORECASE)
 
 
 def named(key: str) -> str:
@@ -103,6 +103,12 @@ def _warns_of_newer_data(user: History, key: str) -> bool:
     return bool(NEWER.search(f"{user.claim(key)['status'].get('conditions')} {_warnings(user, key)}"))
 
 
+def require_warning(user: History, key: str, newer: Copy) -> None:
+    with suppress(AssertionError):
+        eventually(lambda: _warns_of_newer_data(user, key), "a warning", PATIENCE_S / 4, every=0.5)
+    user.model.require(_warns_of_newer_data(user, key), f"{key} has an old copy, and no warning of {newer}")
+
+
 def must_start(user: History, key: str) -> bool:
     """Whether nothing gives a claim's pod a reason to wait."""
     model, volume = user.model, user.model.seen.volumes.get(key)
@@ -112,7 +118,7 @@ def must_start(user: History, key: str) -> bool:
         return False
     if volume and any(c.place == volume.place and c.status == TRASHED for c in model.seen.copies):
         return False
-    if _newer_copies(user, key) and (key in user.outdated or _warns_of_newer_data(user, key)):
+    if key in user.outdated or user.is_outdated(key):
         return False
     return model.contents(key) != EMPTY or user.is_calm()
 
@@ -136,9 +142,11 @@ def fill(user: History, key: str) -> None:
     if has_started:
         overwrite(user, key, expected, stop=user.chance(0.8))
         return
-    model.require(not is_due, "the pod does not start")
+    model.require(not is_due or user.is_outdated(key), f"the pod does not start: {_warnings(user, key)[-2:]}")
     user.cluster.stop(key)
     model.judge(1, {}, {key: expected}, writer=key)
+    if user.is_outdated(key):
+        user.steer("why pvc/{1} -n {0}".format(*key.split("/")))
 
 
 def _require_warning_if_outdated(user: History, key: str) -> None:
@@ -146,9 +154,7 @@ def _require_warning_if_outdated(user: History, key: str) -> None:
     latest = user.outdated.pop(key, "")
     for copy in _newer_copies(user, key):
         if copy.contents == latest and user.cluster.is_reachable(copy.node) and user.is_reachable(key):
-            with suppress(AssertionError):
-                eventually(lambda: _warns_of_newer_data(user, key), "a warning", PATIENCE_S / 5)
-            user.model.require(_warns_of_newer_data(user, key), f"the claim has an old copy, and no warning of {copy}")
+            require_warning(user, key, copy)
 
 
 def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool) -> str:

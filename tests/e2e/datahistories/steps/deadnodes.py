@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 
-from tests.e2e.datahistories.contents import GONE, WAITING
+from tests.e2e.datahistories.contents import EMPTY, GONE, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import backups, claims, hosts, volumes
@@ -46,6 +46,48 @@ def start_again_empty(user: History) -> None:
     claims.recreate(user, manifest)
     claims.fill(user, key)
     backups.prune(user)
+
+
+def _saved_labels(user: History, key: str) -> set[str]:
+    """The newest copy of a claim's data in the repository, and the newest consistent one."""
+    model, backups = user.model, user.repository.backups.values()
+    origin = model.origin(model.contents(key))
+    copies = [(backup.claims[key], backup) for backup in backups if model.origin(backup.claims.get(key, "")) == origin]
+    consistent = [(label, backup) for label, backup in copies if label not in backup.live]
+    return {label for label, _ in (*copies[-1:], *consistent[-1:])}
+
+
+@action(1, "schedules")
+def recover_node(user: History) -> None:
+    """`steer node recover` gives each claim of the node its last backup. No claim starts empty unless it is named."""
+    if not (key := _choose_claim(user)):
+        return
+    model = user.model
+    backups.run_schedule(user)
+    if not user.has_schedule:
+        return
+    if user.chance(0.7):
+        claims.fill(user, key)
+    volume, _ = _lose_node(user, key, is_deleted=user.chance(0.2))
+    lost = {each: copy for each, copy in model.seen.volumes.items() if copy.node == volume.node}
+    results = {each: _saved_labels(user, each) for each in lost.keys() & model.with_data().keys()}
+    command = f"node recover {volume.node} --yes --timeout 30s"
+    if user.chance(0.15):
+        command, results[key] = f"{command} --start-empty {key}", {EMPTY}
+    result = user.execute(command, user.kill_point(3))
+    if result.status < 0:  # the leader continues, so only the repeated command has a result
+        result = user.execute(command)
+    model.judge(result.status, {}, {each: labels | {WAITING} for each, labels in results.items() if labels})
+    is_possible = not model.seen.held and not any(copy.is_hand_made or copy.is_moving for copy in lost.values())
+    is_possible &= all(results.values()) and "room" not in result.output and "free space" not in result.output
+    model.require(not (result.status and is_possible), "every claim has a backup, but the node is not recovered")
+    for each in results if not result.status else ():
+        is_back = user.is_reachable(each) and model.contents(each) in results[each]
+        model.require(is_back, f"{each} was not recovered: it has {model.seen.volumes.get(each)}")
+    if user.chance(0.7):
+        hosts.switch_on(user, volume.node)
+        if model.contents(key) not in (volume.contents, EMPTY, WAITING):
+            claims.require_warning(user, key, volume)
 
 
 @action(0.4, "dead-nodes")
