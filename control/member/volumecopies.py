@@ -5,7 +5,7 @@ A node that returns may have a copy with writes that the claim's volume lacks. T
 
 A restored state may point a claim to an outdated copy, or not know that a pending claim already had data. So before any
 node gets that state, all such claims are *held*: no new pod starts on them. Once the nodes have been searched, the gate
-releases each claim, or the hold says which copy is in the way. A hold that a user removes is not set again.
+releases each claim, or the hold says which copy is in the way. Only the user ends such a hold.
 """
 
 from __future__ import annotations
@@ -170,7 +170,7 @@ class CopySearch:
 
     async def _search(self, *, waits_for_nodes: bool) -> float:
         """Update the annotations, and return the seconds until the next search."""
-        is_held = any(HELD in claim.metadata.annotations for claim in self._feeds.claims.list())
+        is_held = any(claim.metadata.annotations.get(HELD) == SEARCHING for claim in self._feeds.claims.list())
         if not is_held and not any(volume.node_name for volume in self._feeds.volumes.list()):
             return IDLE_S
         listing = narrowed(await self._listing())
@@ -190,8 +190,8 @@ class CopySearch:
             log.warning("held claims are judged without the disks of %s", ", ".join(listing.gaps))
         pause_s = FINDINGS_S
         for claim in (await self._client.list(CLAIMS)).items:
-            if reason := annotations_of(claim).get(HELD):
-                if (text := hold_of(listing, claim)) != reason:
+            if annotations_of(claim).get(HELD) == SEARCHING:
+                if (text := hold_of(listing, claim)) != SEARCHING:
                     pause_s = WAITING_S  # the write may meet a conflict
                 await _annotate(self._client, CLAIMS, claim, HELD, text)
                 await asyncio.sleep(0)

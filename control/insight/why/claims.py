@@ -15,6 +15,7 @@ from control.insight.why.explanation import (
     as_clause,
     label,
     listed,
+    note,
     symptom,
     waiting,
     warnings,
@@ -27,11 +28,14 @@ from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import UseClaim
 from steersman_common.localvolumes import (
     CLASS_MISMATCH,
     DATA_MISSING,
     DATA_UNCONFIRMED,
     DISK_UNAVAILABLE,
+    OTHER_COPY_FOUND,
     PROBLEMS,
     RESIZE_ERROR,
     SELECTED_NODE,
@@ -114,6 +118,9 @@ def _only_node(volume: PersistentVolume) -> str:
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Explain a claim's binding and any lack of space."""
     yield from _binding(view, claim)
+    for condition in claim.status.conditions:
+        if condition.type == OTHER_COPY_FOUND:
+            yield note("has a second copy", as_clause(condition.message))
     if claim.status.phase == "Bound" and (node := _dead_node(view, claim)):
         stored = view.get(Node, "", node)
         remedy = deadnodes.recover(node)
@@ -207,6 +214,8 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             absence = f"the data of PersistentVolumeClaim {claim.name} is not available on {node}"
             explanation = _with_copy(view, claim, explanation, absence)
         yield explanation
+    elif refusal := decide(UseClaim(claim)):
+        yield wrong("is held", f"no new pod may use PersistentVolumeClaim {claim.name}: {as_clause(refusal)}")
     elif doubt := next((entry for entry in claim.status.conditions if entry.type == DATA_UNCONFIRMED), None):
         yield waiting("waits for its data", doubt.message, "if this persists, check that the node is running")
     elif unmet := next((entry for entry in claim.status.conditions if entry.type in UNMET), None):

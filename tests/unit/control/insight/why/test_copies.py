@@ -6,7 +6,7 @@ import pytest
 
 from control.insight.why.inspector import ListVolumes
 from steersman_common import localvolumes as local
-from steersman_common.volumedata import RESTORING
+from steersman_common.volumedata import HELD, RESTORING
 from tests.unit.control.insight.why.storage import CLAIM, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, node, texts
 
@@ -80,3 +80,21 @@ def test_a_claim_that_waits_for_a_backup_says_how_to_continue_or_give_up() -> No
     assert answer.remedy.startswith("unless that restore is still running, repeat it")
     assert "steer delete pvc notes -n default" in answer.remedy
     assert answer.command == ""
+
+
+def test_a_held_claim_gives_the_reason_and_the_way_out() -> None:
+    world = with_claim()
+    world.change(CLAIM, "notes", metadata={"annotations": {HELD: "node-2 has newer data"}})
+    answer = world.why(CLAIM, "notes")
+    assert answer.state == "wrong"
+    assert "node-2 has newer data" in answer.answer
+    assert f"steer annotate pvc notes {HELD}-" in answer.answer
+
+
+def test_a_second_copy_is_named_while_the_claim_works() -> None:
+    world = with_claim(
+        conditions=[{"type": local.OTHER_COPY_FOUND, "status": "True", "message": "node-2 has newer data"}]
+    )
+    answer = world.why(CLAIM, "notes")
+    assert answer.state != "wrong"
+    assert "node-2 has newer data" in answer.answer
