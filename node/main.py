@@ -407,6 +407,7 @@ async def _run(
     runtime.use_cluster_images(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
+    runtime.limit_pulls(parts.image_room.within_free_space, parts.room.keep_free)
     warn = partial(parts.events.node, "ImageSharingFailed", warning=True)
     serve_images = runtime.share_images(parts.image_tracker, enrolment.tls, warn).serve if pulls.share else None
     serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca, serve_images))

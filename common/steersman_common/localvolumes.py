@@ -31,6 +31,7 @@ PROBLEM_MESSAGE: Final = "steersman.io/problem-message"
 PROBLEM_REASON: Final = "steersman.io/problem-reason"  # also the reason of the claim's condition
 DISK_UNAVAILABLE: Final = "DiskUnavailable"  # a reason for DATA_MISSING: the data may be intact on its disk
 RESIZE_FAILED: Final = "ResizeFailed"  # a reason without a PROBLEM: the volume works, at its ACTUAL_CAPACITY
+LOW_ON_SPACE: Final = "LowOnSpace"  # a reason without a PROBLEM: the volume works, but would not last in the trash
 DATA_MISSING: Final = "DataMissing"
 DISK_FULL: Final = "DiskFull"
 READ_ONLY: Final = "ReadOnly"

@@ -1,12 +1,25 @@
-"""Compares a disk's free space with what Steersman's own writes must leave free. `node.volumes.room` sets that level."""
+"""Compares a disk's free space with its floor: what Steersman's own writes must leave free.
+
+`node.volumes.room` sets the floors. Each agent reports them with its Node, for the other programs on its host.
+"""
 
 from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple, Self
+
+import msgspec
+
+from steersman.types.meta import KubeObject
+from steersman_common.conditionfields import ANNOTATION, ConditionFields
+
+
+class NoRoomError(OSError):
+    """A disk has too little free space or too few free inodes. The message says what to do."""
 
 
 class Space(NamedTuple):
@@ -14,6 +27,65 @@ class Space(NamedTuple):
 
     size: int
     inodes: int
+
+
+class DiskFloor(msgspec.Struct, frozen=True, order=True):
+    """The bytes and inodes that must stay free on the disk with a `disk_id`."""
+
+    disk: str
+    size: int
+    inodes: int
+
+
+class DiskFloors(ConditionFields, frozen=True):
+    """The floors of a node's disks. They are valid whatever the condition's status is, so read them with `floor_of`."""
+
+    TYPE: ClassVar[str] = "DiskPressure"
+
+    floors: tuple[DiskFloor, ...] = ()
+
+    @classmethod
+    def from_old_message(cls, message: str) -> Self:  # noqa: ARG003 - it has no floors
+        return cls()
+
+
+class Floor(NamedTuple):
+    """What must stay free on a disk, and the node that needs it. `advice` says how to get more space."""
+
+    node: str
+    space: Space
+    advice: str = "Free space on that disk"
+
+    def spare_bytes(self, directory: Path) -> int:
+        """Return how much can be written to a directory. It can be negative. Raises OSError."""
+        disk = statvfs(directory)
+        return disk.f_bavail * disk.f_frsize - self.space.size
+
+    def problem(self, directory: Path, pending: int = 0) -> str:
+        """Say why `pending` more bytes cannot be written to a directory, or return "". Raises OSError."""
+        if lack := shortage(directory, self.space, pending):
+            return f"{lack} for the pods and the trash of {self.node}. {self.advice}"
+        return ""
+
+
+GetFloor = Callable[[], Awaitable[Floor | None]]
+
+
+async def no_floor() -> Floor | None:
+    """Return the floor of a disk that no node uses."""
+    return None
+
+
+def floor_of(directory: Path, nodes: Iterable[KubeObject]) -> Floor | None:
+    """Return the highest floor that a Node reports for a directory's disk, or None. Raises OSError."""
+    disk, floors = disk_id(directory), []
+    for node in nodes:
+        with suppress(KeyError, TypeError, RecursionError, msgspec.MsgspecError):
+            entry = msgspec.json.decode(node.metadata.annotations[ANNOTATION])[DiskFloors.TYPE]
+            for floor in msgspec.convert(entry, DiskFloors).floors:
+                if floor.disk.startswith(disk):
+                    floors.append(Floor(node.name, Space(floor.size, floor.inodes)))
+    return max(floors, key=lambda floor: floor.space, default=None)
 
 
 def statvfs(directory: Path) -> os.statvfs_result:

@@ -15,12 +15,23 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 from msgspec import field
 
 from steersman import quantity
-from steersman.types import Namespace
+from steersman.types import Namespace, Node
 from steersman.types.meta import KubeObject, View
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.durations import human_duration, parse_duration
-from steersman_common.localvolumes import FINALIZER, PROVISIONED_BY, is_local
+from steersman_common.localvolumes import (
+    DISK_FULL,
+    DISK_UNAVAILABLE,
+    FINALIZER,
+    LOW_ON_SPACE,
+    PROBLEM,
+    PROBLEM_REASON,
+    PROVISIONED_BY,
+    is_local,
+    node_of,
+)
 from steersman_common.shell import shell_command
+from steersman_common.volumedata import State, volume_state
 
 if TYPE_CHECKING:
     from steersman.client import AsyncClient
@@ -115,11 +126,58 @@ def keeps_data(volume: PersistentVolume) -> bool:
     return volume.spec.persistent_volume_reclaim_policy != "Delete" or not has_provisioner(volume)
 
 
-def fate_of(volume: PersistentVolume, period_s: float) -> str:
-    """Say what happens to a claim's data when the claim is deleted."""
-    if keeps_data(volume):
+def fate_of(volume: PersistentVolume, period_s: float, node: Node | None) -> str:
+    """Say what happens to a claim's data when the claim is deleted. Promise only what the volume's node has confirmed.
+
+    `node` is the Node that `node_of(volume)` names, or None if there is none in the cluster.
+    """
+    is_retained = keeps_data(volume)
+    if not (is_retained or period_s):
+        return "its data is erased"
+    state, period = volume_state(volume.to_dict()), human_duration(period_s)
+    if obstacle := _obstacle(volume, node):
+        if is_retained:
+            return f"the volume {volume.name} is released, but its data is out of reach: {obstacle}"
+        return f"its data is lost unless its disk is back within {period}: {obstacle}. Keep your backups of this claim"
+    if state == State.LOST:
+        return "nothing is kept, because its data is already missing. Keep your backups of this claim"
+    if is_retained:
         return f"its data stays in the released volume {volume.name}"
-    return f"its data goes to the trash for up to {human_duration(period_s)}" if period_s else "its data is erased"
+    if _is_low_on_space(volume, node):
+        return (
+            f"its data may be erased at once, because its disk is nearly full. The trash keeps it for at most {period}"
+        )
+    if state == State.EMPTY:
+        return (
+            f"there may be nothing to restore: no node has reported any data. The trash keeps the volume for {period}"
+        )
+    return f"its data goes to the trash for up to {period}"
+
+
+def is_restorable(volume: PersistentVolume, node: Node | None) -> bool:
+    """Whether a node that can be reached has reported a volume's data."""
+    return not _obstacle(volume, node) and volume_state(volume.to_dict()) not in (State.LOST, State.EMPTY)
+
+
+def _obstacle(volume: PersistentVolume, node: Node | None) -> str:
+    """Return why nobody can tell whether a volume's data exists, or "". A shared volume depends on no single node."""
+    if is_local(volume) and volume.spec.local is not None and (name := node_of(volume)):
+        if node is None:
+            return f"its node {name} has left the cluster"
+        if not node.ready:
+            return f"its node {name} is not Ready"
+    if volume.metadata.annotations.get(PROBLEM_REASON) == DISK_UNAVAILABLE:
+        return "the disk is not mounted, or cannot be read"
+    return ""
+
+
+def _is_low_on_space(volume: PersistentVolume, node: Node | None) -> bool:
+    annotations = volume.metadata.annotations
+    if annotations.get(PROBLEM_REASON) == LOW_ON_SPACE or annotations.get(PROBLEM) == DISK_FULL:
+        return True
+    # The condition changes sooner than the volume's report, and older agents have only that.
+    pressure = node.condition("DiskPressure") if node is not None and volume.spec.local is not None else None
+    return pressure is not None and pressure.status == "True"
 
 
 def restore_advice(volume: str, claim: str, namespace: str | None) -> str:

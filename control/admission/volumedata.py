@@ -12,7 +12,7 @@ from typing import Any
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from steersman.document import annotations_of
 from steersman.errors import ApiError
-from steersman.types import Namespace, Pod
+from steersman.types import Namespace, Node, Pod
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_common import localvolumes as local
 from steersman_common import trash
@@ -30,15 +30,27 @@ def admit_claim(request: Request, view: View) -> ApiError | None:
         if document and belongs_to(document, claim) and local.PROVISIONED_BY in annotations_of(document):
             volume = PersistentVolume.from_dict(dict(document))
             period_s = _trash_period(volume, view)
-            advice = f". {trash.restore_advice(volume.name, name, request.namespace)}" if period_s else ""
-            request.warnings.append(f"when the claim {name} is deleted, {trash.fate_of(volume, period_s)}{advice}")
+            stored_node = view.find("Node", "", local.node_of(volume))
+            node = Node.from_dict(dict(stored_node)) if stored_node else None
+            warning = f"when the claim {name} is deleted, {trash.fate_of(volume, period_s, node)}"
+            if period_s and trash.is_restorable(volume, node):
+                warning += f". {trash.restore_advice(volume.name, name, request.namespace)}"
+            request.warnings.append(warning)
     elif request.operation == CREATE and view.namespace and not (spec.get("volumeName") or spec.get("dataSource")):
         owner = (view.namespace["metadata"].get("uid"), f"{request.namespace}/{name}", trash.TRASHED)
         if earlier := [item for item in _trash(view) if (item.spec.namespace_uid, item.claim, item.state) == owner]:
             newest = max(earlier, key=lambda item: item.deletion_order)
-            advice = trash.restore_advice(newest.name, name, request.namespace)
-            request.warnings.append(f"the claim {name} does not get its earlier data, which is in the trash. {advice}")
+            request.warnings.append(f"the claim {name} does not get its earlier data, {_whereabouts(newest, view)}")
     return None
+
+
+def _whereabouts(trashed: TrashedVolume, view: View) -> str:
+    stored_node = view.find("Node", "", trashed.spec.node)
+    if trashed.spec.node and not trashed.is_shared and not (stored_node and Node.from_dict(dict(stored_node)).ready):
+        state = "is not Ready" if stored_node else "has left the cluster"
+        return f"whose node {trashed.spec.node} {state}. Restore it from a backup, or bring that node back"
+    namespace, _, claim = trashed.claim.partition("/")
+    return f"which is in the trash. {trash.restore_advice(trashed.name, claim, namespace)}"
 
 
 def admit_volume(request: Request, view: View) -> ApiError | None:

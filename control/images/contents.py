@@ -20,9 +20,11 @@ from typing import Final
 
 from steersman._files import sync_data, sync_directory
 from steersman.clock import Clock, Entropy
+from steersman_common.room import GetFloor, no_floor
 
 CHUNK_BYTES: Final = 256 << 10  # TLS encrypts a chunk of this size in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes to keep free for the Raft log, which is on the same disk
+CHECK_BYTES: Final = 4 << 20  # how much an upload writes between two checks of the free space
 YOUNG_S: Final = 3600.0  # grace period for unreferenced blobs, which are uploaded before their tag
 ABANDONED_S: Final = 3600.0  # an upload that receives nothing for this long is discarded
 
@@ -47,9 +49,10 @@ def is_digest(text: str) -> bool:
 
 
 class Contents:
-    """The blob store of one member. `limit` is its maximum total size in bytes."""
+    """The blob store of one member. `limit` is its maximum total size in bytes, and `floor` is what it leaves free."""
 
-    def __init__(self, folder: Path, limit: int, clock: Clock, entropy: Entropy) -> None:
+    def __init__(self, folder: Path, limit: int, clock: Clock, entropy: Entropy, floor: GetFloor = no_floor) -> None:
+        self._floor = floor
         self._blob_dir, self._upload_dir = folder / "sha256", folder / "arriving"
         self._limit = limit
         self._clock = clock
@@ -137,6 +140,8 @@ class Contents:
             raise RegistryFullError(
                 f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
             )
+        if (floor := await self._floor()) and (problem := floor.problem(self._blob_dir, needed_bytes)):
+            raise RegistryFullError(f"{problem}, for example with `steer image remove`")
 
     def commit_upload(self, upload: Upload, digest: str) -> None:
         """Move an uploaded blob into place. Runs in a thread."""
@@ -206,7 +211,7 @@ class Upload:
         self.active_at = self._clock.monotonic()
         if self.size + len(piece) > self._space_checked_until:
             await self._contents.check_room(len(piece))
-            self._space_checked_until = self.size + (64 << 20)
+            self._space_checked_until = self.size + CHECK_BYTES
         await asyncio.to_thread(self._write, piece)
         self.size += len(piece)
 

@@ -28,6 +28,7 @@ from steersman.clock import Clock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman_common import backups, snapshots
+from steersman_common.room import Floor, GetFloor, no_floor
 
 log = logging.getLogger("control.snapshots")
 
@@ -64,7 +65,9 @@ class ScheduledSnapshots:
         parts: Callable[[], AsyncIterable[cluster_pb2.SnapshotPart]],
         clock: Clock,
         registry: CollectorRegistry,
+        floor: GetFloor = no_floor,
     ) -> None:
+        self._floor = floor
         self._directory = config.data_dir / DIRECTORY
         self._interval_s = config.snapshot_interval_s if config.store == EMBEDDED else 0.0
         self._retention = config.snapshot_retention
@@ -102,9 +105,10 @@ class ScheduledSnapshots:
             return
         path = self._directory / f"{newest.number + 1 if newest else 1:06d}-{now:%Y%m%dT%H%M%SZ}.snapshot"
         try:
-            await asyncio.to_thread(self._prepare_directory)
+            floor = await self._floor()
+            await asyncio.to_thread(self._prepare_directory, floor)
             # Use a thread with its own event loop, because writing and syncing the file would stall the member.
-            await asyncio.to_thread(_save, self._parts(), path, asyncio.get_running_loop())
+            await asyncio.to_thread(_save, self._parts(), path, asyncio.get_running_loop(), floor)
             await asyncio.to_thread(self._delete_oldest)
         except (ApiError, OSError, snapshots.SnapshotFileError) as error:
             self._failures.inc()
@@ -113,12 +117,15 @@ class ScheduledSnapshots:
             log.info("saved the scheduled snapshot %s", path)
         await self._newest()
 
-    def _prepare_directory(self) -> None:
+    def _prepare_directory(self, floor: Floor | None) -> None:
         self._directory.mkdir(mode=0o700, exist_ok=True)
         # A killed member leaves the temporary file of `open_atomically`. Earlier versions named it "*.partial".
         for partial in (*self._directory.glob(".*.snapshot.new"), *self._directory.glob("*.snapshot.partial")):
             partial.unlink()
-        needed = RESERVE + max((file.path.stat().st_size for file in snapshot_files(self._directory)), default=0)
+        expected = max((file.path.stat().st_size for file in snapshot_files(self._directory)), default=0)
+        if floor and (problem := floor.problem(self._directory, expected)):
+            raise OSError(problem)
+        needed = RESERVE + expected
         if (free := shutil.disk_usage(self._directory).free) < needed:
             raise OSError(f"the disk of {self._directory} has {free >> 20} MiB free, and {needed >> 20} MiB are needed")
 
@@ -127,7 +134,9 @@ class ScheduledSnapshots:
             file.path.unlink()
 
 
-def _save(parts: AsyncIterable[cluster_pb2.SnapshotPart], path: Path, loop: asyncio.AbstractEventLoop) -> None:
+def _save(
+    parts: AsyncIterable[cluster_pb2.SnapshotPart], path: Path, loop: asyncio.AbstractEventLoop, floor: Floor | None
+) -> None:
     """Write and verify a snapshot whose parts are produced on `loop`."""
     iterator = aiter(parts)
 
@@ -138,7 +147,7 @@ def _save(parts: AsyncIterable[cluster_pb2.SnapshotPart], path: Path, loop: asyn
         while part := await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(next_part(), loop)):
             yield part
 
-    asyncio.run(snapshots.save(fetched(), path))
+    asyncio.run(snapshots.save(fetched(), path, floor=floor))
     try:
         snapshots.verify(path)
     except snapshots.SnapshotFileError:

@@ -87,7 +87,7 @@ from control.insight.targets import ROLES, Targets
 from control.member import backups, peerversions, record, startup
 from control.member.certificate import ServingCertificate
 from control.member.clusterview import ClusterView
-from control.member.diskspace import export_disk_space
+from control.member.diskspace import NodeFloor, export_disk_space
 from control.member.health import checks
 from control.member.ipv6listener import Ipv6Listener
 from control.member.leader import LeaderTasks
@@ -216,8 +216,9 @@ class Member:
         self._flows = FlowControl(self.store, clock, self.registry)
         self._reports = Reports(self.context, settings, version=VERSION)
         self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
+        self._floor = NodeFloor(config.data_dir, self.store, clock)
         self._images = ImageRegistry(
-            Contents(config.data_dir / "images", config.image_storage, clock, entropy),
+            Contents(config.data_dir / "images", config.image_storage, clock, entropy, self._floor.get),
             ImageNames(self.store),
             Peers(config.name, self.members, self._pki),
             clock,
@@ -258,6 +259,7 @@ class Member:
             lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller, history=False),
             clock,
             self.registry,
+            self._floor.get,
         )
         backups.export_last_backup(self.store, self.registry)
         self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)

@@ -130,6 +130,7 @@ class Agent:
             "eviction manager": parts.evictions.run,
             **({"shutdown manager": parts.shutdown.run} if parts.shutdown else {}),
             "node status": parts.status.run,
+            "disk floors": parts.status.report_disk_floors,
             "runtime outages": parts.status.report_runtime_outages,
             "housekeeping": parts.housekeeping.run,
             "object cache": parts.object_files.run,

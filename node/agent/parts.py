@@ -17,6 +17,7 @@ from node.agent.configz import kubelet_configuration
 from node.agent.streams import StreamServer
 from node.cleanup.housekeeping import Housekeeping
 from node.cleanup.image_gc import ImageCollector
+from node.cleanup.imageroom import ImageRoom
 from node.controlplane.imagetracker import TrackerClient
 from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
@@ -161,7 +162,7 @@ class Parts:
         )
         self.signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
         notes = config.pods_dir.parent / PROVISIONED_RECORDS
-        self.room = Room(self.signals.disk_thresholds, assignments.objects["TrashedVolume"], notes, self.clock)
+        self.room = Room(self.signals.disk_thresholds, assignments.objects["TrashedVolume"], self.clock)
         self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir, self.room.keep_free)
         self.local_volumes = ProvisionedVolumes(
             assignments.volumes,
@@ -241,6 +242,7 @@ class Parts:
             in_thread,
             self.sleep,
             self.room.keep_free,
+            self.room.is_low,
         )
 
     def _build_reclaiming(self) -> None:
@@ -255,6 +257,7 @@ class Parts:
             events=self.events,
             clock=self.clock,
         )
+        self.image_room = ImageRoom(self.room, signals.image_dir, self.images.remove_unused, in_thread)
         self.trash = Trash(
             self.assignments.objects["TrashedVolume"],
             self.assignments.volumes,
@@ -267,6 +270,7 @@ class Parts:
             in_thread,
             self.clock,
             self.sleep,
+            self.image_room.remove_unused,
         )
         self.storage_usage = StorageUsage(
             signals.directories, self.assignments.objects["TrashedVolume"], in_thread, self.clock
@@ -300,7 +304,13 @@ class Parts:
             return [*self.local_volumes.names(), *self.csi.in_use()]
 
         self.status = StatusUpdater(
-            self.pod_host, self.data_plane, self.images, volumes_in_use, self.device_registry.counts, self.reporter
+            self.pod_host,
+            self.data_plane,
+            self.images,
+            volumes_in_use,
+            self.device_registry.counts,
+            self.reporter,
+            partial(self.room.floors, self.signals.directories),
         )
         self.status_changed.subscribe(self.status.update)
         self.sampler = Sampler(

@@ -32,7 +32,7 @@ from node.runtime.containers.sandboxes import Sandboxes
 from node.runtime.containers.starts import ContainerStarter
 from node.runtime.containers.tracking import Containers
 from node.runtime.images.peers import Tracker
-from node.runtime.images.pull import Images
+from node.runtime.images.pull import Images, SpaceLimit
 from node.runtime.images.sharing import Sharing
 from node.runtime.images.sources import PullSettings
 from node.runtime.interface import (
@@ -153,6 +153,10 @@ class ContainerdRuntime:
     def use_cluster_images(self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext]) -> None:
         """Pull from the cluster's own registry first; see ClusterImages."""
         self._images.use_cluster(members, tls)
+
+    def limit_pulls(self, limit: SpaceLimit, keep_free: Callable[[Path], int]) -> None:
+        """See Images.limit_space."""
+        self._images.limit_space(limit, keep_free)
 
     def share_images(self, tracker: Tracker, tls: Callable[[], ssl.SSLContext], warn: Callable[[str], None]) -> Sharing:
         """Exchange images with other nodes; see Images.share."""

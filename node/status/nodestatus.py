@@ -26,6 +26,7 @@ from steersman_common import conditionfields, podencryption
 from steersman_common.conditionfields import ConditionFields, PodNetworkProblem
 from steersman_common.kubelet.nodeconditions import node_conditions
 from steersman_common.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
+from steersman_common.room import DiskFloor, DiskFloors
 
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
 POD_NETWORK_PROBLEM = PodNetworkProblem.TYPE
@@ -134,6 +135,7 @@ class NodeStatus:
         ports_in_use: Collection[str] = (),
         encryption: EncryptionStatus | None = None,
         ipv6: str = "",
+        floors: tuple[DiskFloor, ...] = (),
     ) -> tuple[Document, bool]:
         """Return the NodeStatus document, and whether anything but the heartbeat times has changed.
 
@@ -142,9 +144,14 @@ class NodeStatus:
         - `meshed`: whether the node's proxy serves the mesh.
         - `network_problem`: the fault that the pod network's self-test found.
         - `ports_in_use`: the ports of LoadBalancer Services that the host already uses.
+        - `floors`: what other programs must leave free on the node's disks.
         """
         conditions = node_conditions(pressure, problem)
         messages: dict[ConditionFields, str] = {}
+        if floors:
+            messages[DiskFloors(floors)] = next(
+                each["message"] for each in conditions if each["type"] == DiskFloors.TYPE
+            )
         if meshed:
             details = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}
             conditions.append({"type": "MeshReady", "status": "True", **details})

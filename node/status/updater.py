@@ -22,6 +22,7 @@ from node.status.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from steersman.clock import rfc3339
 from steersman_common import podencryption
 from steersman_common.nodebalancer import PORTS_IN_USE
+from steersman_common.room import DiskFloor
 
 log = logging.getLogger(__name__)
 
@@ -40,6 +41,7 @@ class StatusUpdater:
         volumes_in_use: Callable[[], list[str]],
         device_counts: Callable[[], Mapping[str, DeviceCount]],
         reporter: Reporter,
+        disk_floors: Callable[[], tuple[DiskFloor, ...]] = tuple,
     ) -> None:
         self._host = host
         self._data_plane = data_plane
@@ -47,6 +49,8 @@ class StatusUpdater:
         self._volumes_in_use = volumes_in_use
         self._device_counts = device_counts
         self._reporter = reporter
+        self._measure_floors = disk_floors
+        self._floors: tuple[DiskFloor, ...] = ()
         self._status: NodeStatus | None = None
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
         self._runtime_lost_at = -math.inf
@@ -101,6 +105,15 @@ class StatusUpdater:
             self._host.checkpoint.retry()
             await self._host.sleep(PERIOD_S)
 
+    async def report_disk_floors(self) -> None:
+        """Keep the disks' floors up to date, until cancelled. It is a task of its own, because a disk may hang."""
+        while True:
+            floors = await self._host.in_thread(self._measure_floors)
+            if floors != self._floors:
+                self._floors = floors
+                self.update()
+            await self._host.sleep(PERIOD_S)
+
     async def report_runtime_outages(self) -> None:
         """Update the status as soon as an outage of the runtime outlasts the grace period, until cancelled."""
         while True:
@@ -137,6 +150,7 @@ class StatusUpdater:
             ports_in_use=self._data_plane.balancers.ports_in_use,
             encryption=self._data_plane.network.encryption,
             ipv6=self._data_plane.refresh_ipv6(),
+            floors=self._floors,
         )
         if changed:
             self._reporter.node_changed(msgspec.json.encode(document))

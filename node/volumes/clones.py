@@ -24,9 +24,10 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, disks, freezing, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
-from node.volumes.room import Allowance, NoRoomError, Room
+from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.localvolumes import COPY_OF, RESERVED, SIZE, WATCHED, is_local
+from steersman_common.room import NoRoomError
 
 
 def is_clone(volume: PersistentVolume) -> bool:
@@ -46,7 +47,7 @@ def create(volume: PersistentVolume, notes: Path, room: Room, volumes: Iterable[
             make_directory(path.parent, Path(path.anchor))
             namespace = provisioned.namespace_of(volume)  # its users read the error
             with (
-                room.writing([path.parent], expects_trash=shared.is_shared(volume), namespace=namespace) as allowance,
+                room.writing([path.parent], namespace=namespace) as allowance,
                 staging.staged(path, "clone", notes) as temporary,
             ):
                 _copy(

@@ -112,6 +112,7 @@ class VolumeMonitor:
     Args:
         send: sends a message to the control plane, if there is a session.
         restart_users: restarts the containers that mount a volume.
+        is_low: whether a directory's disk may have no space for trash.
     """
 
     def __init__(
@@ -124,6 +125,7 @@ class VolumeMonitor:
         in_thread: InThread,
         sleep: Sleep,
         keep_free: provisioned.KeepFree = provisioned.keep_all,
+        is_low: Callable[[Path], bool] = lambda _directory: False,
     ) -> None:
         self._node = node
         self._volumes = volumes
@@ -133,6 +135,7 @@ class VolumeMonitor:
         self._in_thread = in_thread
         self._sleep = sleep
         self._keep_free = keep_free
+        self._is_low = is_low
         self._changed = asyncio.Event()
         self._settled: dict[str, str] = {}  # by uid: the resource version that showed the volume's state
         self._repair_errors: dict[str, str] = {}  # by uid
@@ -177,6 +180,9 @@ class VolumeMonitor:
             if local.node_of(volume) == self._node and shared.is_new(volume):
                 await self._in_thread(shared.create_if_mounted, volume, provisioned.path_of(volume))
             state: VolumeState | None = await self._in_thread(observe, volume, self._notes, self._keep_free)
+            directory = provisioned.path_of(volume).parent
+            if state and not (state.problem or state.reason) and await self._in_thread(self._is_low, directory):
+                state = replace(state, reason=local.LOW_ON_SPACE)
         except OSError as error:
             log.warning("volume %s cannot be checked: %s", volume.name, error)
             self._settled[volume.uid] = volume.metadata.resource_version
@@ -186,6 +192,7 @@ class VolumeMonitor:
         if not state.problem and volume.uid in self._repair_errors:
             message = f"The file system could not be repaired: {self._repair_errors[volume.uid]}"
             state = replace(state, problem=local.READ_ONLY, message=message)
+        requested = str(volume.spec["capacity"]["storage"])
         if state != recorded(volume) or local.LOSS_ACCEPTED in volume.metadata.annotations:
             report = node_pb2.LocalVolume(
                 name=volume.name,
@@ -197,7 +204,7 @@ class VolumeMonitor:
                 reason=state.reason,
             )
             self._send(node_pb2.AgentMessage(local_volume=report))
-        elif (state.capacity == str(volume.spec["capacity"]["storage"]) or state.reason) and not state.problem:
+        elif not state.problem and (state.capacity == requested or state.reason == local.RESIZE_FAILED):
             self._settled[volume.uid] = volume.metadata.resource_version
         if state.problem == local.READ_ONLY:
             await self._repair(volume)

@@ -14,10 +14,10 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, erasure, freezing, pathusers, staging
 from node.volumes.provisioned import RETRY_S, path_of, to_delete
-from node.volumes.room import NoRoomError, Room
+from node.volumes.room import Room
 from steersman.types.core import Pod
 from steersman_common.localvolumes import is_local, name_on_node
-from steersman_common.room import Space
+from steersman_common.room import NoRoomError, Space
 
 log = logging.getLogger(__name__)
 

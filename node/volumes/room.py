@@ -1,33 +1,32 @@
-"""Limits the agent's own writes to free disk space, so that they never cost the trash or a pod.
+"""Limits Steersman's own writes to free disk space, so that they never cost the trash or a pod.
 
-A restore, move, clone or backup writes a temporary volume, and holds an `Allowance` for as long as that exists. The
-allowance measures the disk's free bytes and inodes while the data is written, and once more when it is synced. It fails
-above the level at which the trash is erased or, on a disk without trash, above the eviction threshold.
+Each disk has one **floor**, a little above the levels at which pods are evicted and trash is erased. Restores, moves,
+clones, backups and image pulls hold an `Allowance` for as long as their temporary data exists. The allowance measures
+the disk's free bytes and inodes while the data is written, and once more at the end. It fails below the floor.
 
 Pods may fill the disk meanwhile. The allowance then fails too, and the trash and evictions wait until the temporary
-volume is deleted (`Room.is_writing`).
+data is deleted (`Room.is_writing`).
 
-A write to a disk without trash can use a part of the trash's margin. Until that space is free again or the agent
-restarts, the margin is that much smaller, so that a claim that is deleted next is not erased at once.
+Members and `steer` write to the same disks. They read the floors from the Node (`steersman_common.room`).
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from node.volumes import diskimage, replaced, trashfiles
+from node.volumes import diskimage, trashfiles
 from steersman.clock import Clock
-from steersman_common.room import Space, is_on_disk, mebibytes, shortage
+from steersman_common.room import DiskFloor, NoRoomError, Space, disk_id, is_on_disk, mebibytes, shortage
 from steersman_common.trash import TRASHED, TrashedVolume
 
-# The trash leaves this much free above the eviction thresholds, for what pods write between two of its checks.
+# With less than this margin free, a disk is about to be full. It has to last from one check of the trash to the next.
 MARGIN_SHARE: Final = 0.05
-MARGIN_MAX: Final = Space(size=2 << 30, inodes=50_000)
-SLACK_SHARE: Final = 0.25  # of the margin: left free in addition, so that a pod's next write does not erase trash
+MARGIN_MAX: Final = Space(size=1 << 30, inodes=50_000)
+SLACK_SHARE: Final = 0.25  # of the margin: left free in addition, so that a pod's next write costs nothing
 FREEING_S: Final = 2.0  # some file systems free blocks in the background
 STALLED_S: Final = 120.0  # after this long without progress, nothing waits for a writer or for the trash
 NAMED_VOLUMES: Final = 5  # how many trashed volumes an error names
@@ -35,27 +34,23 @@ NAMED_VOLUMES: Final = 5  # how many trashed volumes an error names
 Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and inodes below which pods are evicted
 
 
-class NoRoomError(OSError):
-    """A disk has too little free space or too few free inodes. The message says what to do."""
-
-
 class Levels(NamedTuple):
-    """The eviction threshold of a disk, and the trash's margin above it."""
+    """The free space below which a disk's pods are evicted, and the margin below which the disk is about to be full."""
 
     threshold: Space
     margin: Space
 
-    def floor(self, *, has_trash: bool) -> Space:
-        """Return what the agent's own writes leave free."""
-        margins = SLACK_SHARE + 1 if has_trash else SLACK_SHARE
+    @property
+    def floor(self) -> Space:
+        """What Steersman's own writes leave free."""
         return Space(
-            self.threshold.size + int(margins * self.margin.size),
-            self.threshold.inodes + int(margins * self.margin.inodes),
+            max(self.threshold.size, self.margin.size) + int(SLACK_SHARE * self.margin.size),
+            max(self.threshold.inodes, self.margin.inodes) + int(SLACK_SHARE * self.margin.inodes),
         )
 
 
-class _ExhaustedError(OSError):
-    """An allowance has run out. `Room.writing` adds the advice, which can take a while to work out."""
+class ExhaustedError(OSError):
+    """An allowance has run out. `Room.explain` adds the advice, which can take a while to work out."""
 
     def __init__(self, directory: Path, problem: str) -> None:
         super().__init__(problem)
@@ -65,20 +60,17 @@ class _ExhaustedError(OSError):
 class Allowance:
     """The permission to write to the disks of some directories. Its methods block, and raise OSError."""
 
-    def __init__(self, levels: Mapping[Path, Levels], has_trash: Callable[[Path], bool], clock: Clock) -> None:
-        self._levels = levels
-        self._has_trash = has_trash
+    def __init__(self, floors: Mapping[Path, Space], clock: Clock) -> None:
+        self._floors = floors
         self._clock = clock
-        self.devices = {directory.stat().st_dev for directory in levels}
+        self.devices = {directory.stat().st_dev for directory in floors}
         self.passed_at = clock.monotonic()
 
     def check(self, pending: int = 0) -> None:
         """Fail if a disk is too full. `pending` bytes will be allocated later, and count as used."""
-        for directory, levels in self._levels.items():
-            if not shortage(directory, levels.floor(has_trash=True), pending):
-                continue
-            if problem := shortage(directory, levels.floor(has_trash=self._has_trash(directory)), pending):
-                raise _ExhaustedError(directory, problem)
+        for directory, floor in self._floors.items():
+            if problem := shortage(directory, floor, pending):
+                raise ExhaustedError(directory, problem)
         self.passed_at = self._clock.monotonic()
 
     @contextmanager
@@ -100,14 +92,12 @@ class Allowance:
 class Room:
     """The free space of this node's disks. Any thread may call its methods. Those that take a directory block."""
 
-    def __init__(self, thresholds: Thresholds, trash: Mapping[str, TrashedVolume], notes: Path, clock: Clock) -> None:
+    def __init__(self, thresholds: Thresholds, trash: Mapping[str, TrashedVolume], clock: Clock) -> None:
         self._thresholds = thresholds
         self._trash = trash
-        self._notes = notes
         self._clock = clock
         self._allowances: set[Allowance] = set()
         self._ended_at: dict[int, float] = {}  # by device: when the last allowance ended
-        self._left_free: dict[int, Space] = {}  # by device: what the last write left, if that was within the margin
 
     def levels(self, directory: Path) -> Levels:
         """Return the levels of a directory's disk. Raises OSError."""
@@ -117,27 +107,26 @@ class Room:
         threshold = Space(*self._thresholds(directory.stat().st_dev))
         return Levels(threshold, Space(max(diskimage.MINIMUM_ROOM, size), inodes))
 
-    def trash_levels(self, directory: Path) -> Levels:
-        """Return a disk's levels, without the part of the margin that the agent's own writes took. Raises OSError."""
-        levels, device = self.levels(directory), directory.stat().st_dev
-        if not shortage(directory, levels.floor(has_trash=True)):
-            self._left_free.pop(device, None)
-        if (left_free := self._left_free.get(device)) is None:
-            return levels
-        margins = []
-        for free, threshold, margin in zip(left_free, levels.threshold, levels.margin, strict=True):
-            step = int(SLACK_SHARE * margin / 2)  # what pods may write before trash is erased
-            margins.append(max(step, min(margin, free - threshold - step)))
-        return Levels(levels.threshold, Space(*margins))
-
     def keep_free(self, directory: Path) -> int:
-        """Return the bytes that optional writes leave free, whether or not the disk has trash. Raises OSError."""
-        return self.levels(directory).floor(has_trash=True).size
+        """Return the bytes that optional writes leave free. Raises OSError."""
+        return self.levels(directory).floor.size
 
     def spare(self, directory: Path) -> Space:
         """Return how much an allowance could write to a directory. It can be negative. Raises OSError."""
-        free, floor = _free(directory), self.levels(directory).floor(has_trash=self._has_trash(directory))
-        return Space(free.size - floor.size, free.inodes - floor.inodes)
+        disk, floor = os.statvfs(directory), self.levels(directory).floor
+        return Space(disk.f_bavail * disk.f_frsize - floor.size, disk.f_favail - floor.inodes)
+
+    def is_low(self, directory: Path) -> bool:
+        """Whether a disk is below its floor, so that new trash may not last. Raises OSError."""
+        return bool(shortage(directory, self.levels(directory).floor))
+
+    def floors(self, directories: Iterable[Path]) -> tuple[DiskFloor, ...]:
+        """Return the floors of these directories' disks, and of the local disks that have trash."""
+        floors = set()
+        for directory in {*directories, *self._trash_directories()}:
+            with suppress(OSError):
+                floors.add(DiskFloor(disk_id(directory), *self.levels(directory).floor))
+        return tuple(sorted(floors))
 
     def for_restore(self, directory: str) -> dict[str, int]:
         """Return the device and the spare bytes of a directory, which need not exist yet. Raises OSError."""
@@ -146,53 +135,54 @@ class Room:
         return {"device": existing.stat().st_dev, "bytes": self.spare(existing).size}
 
     def is_writing(self, device: int) -> bool:
-        """Whether a disk has a temporary volume that will give way to pods, or has just lost one."""
+        """Whether a disk has temporary data that will give way to pods, or has just lost some."""
         now = self._clock.monotonic()
         for allowance in list(self._allowances):
             if device in allowance.devices and now - allowance.passed_at < STALLED_S:
                 return True
         return device in self._ended_at and now - self._ended_at[device] < FREEING_S
 
-    @contextmanager
-    def writing(
-        self, directories: Sequence[Path], *, expects_trash: bool = False, namespace: str | None = None
-    ) -> Iterator[Allowance]:
-        """Yield an allowance. The block deletes its temporary volumes if it fails. Raises NoRoomError, OSError.
+    def allowance(self, directories: Sequence[Path]) -> Allowance:
+        """Return an allowance for existing directories, to pass to `holding`. Raises ExhaustedError, OSError."""
+        allowance = Allowance({directory: self.levels(directory).floor for directory in directories}, self._clock)
+        allowance.check()  # before it is held, or repeated attempts on a full disk could hold up the trash forever
+        return allowance
 
-        Args:
-            directories: existing directories in which the block writes.
-            expects_trash: whether the disks may have trash that this node does not know, or will soon have some.
-            namespace: the only namespace whose trash the error may name.
-        """
-        levels = {directory: self.levels(directory) for directory in directories}
-        allowance = Allowance(levels, lambda directory: expects_trash or self._has_trash(directory), self._clock)
+    @contextmanager
+    def holding(self, allowance: Allowance) -> Iterator[None]:
+        """Make the trash and evictions wait for a block, which deletes its temporary data if it fails."""
+        self._allowances.add(allowance)
         try:
-            allowance.check()  # first, or repeated attempts on a full disk could hold up the trash forever
-            self._allowances.add(allowance)
-            try:
+            yield
+        finally:
+            self._ended_at |= dict.fromkeys(allowance.devices, self._clock.monotonic())
+            self._allowances.discard(allowance)
+
+    def explain(self, error: ExhaustedError, namespace: str | None) -> NoRoomError:
+        """Add advice to an error. With a namespace, it names only that namespace's trash. Blocks, and raises OSError."""
+        return NoRoomError(f"{error}. {_advice(self._trash_on(error.directory), namespace)}")
+
+    @contextmanager
+    def writing(self, directories: Sequence[Path], *, namespace: str | None = None) -> Iterator[Allowance]:
+        """Hold an allowance for a block in a thread. Raises NoRoomError, OSError."""
+        try:
+            allowance = self.allowance(directories)
+            with self.holding(allowance):
                 yield allowance
-                for directory, disk_levels in levels.items():
-                    with suppress(OSError):
-                        if shortage(directory, disk_levels.floor(has_trash=True)):
-                            self._left_free[directory.stat().st_dev] = _free(directory)
-            finally:
-                self._ended_at |= dict.fromkeys(allowance.devices, self._clock.monotonic())
-                self._allowances.discard(allowance)
-        except _ExhaustedError as error:
-            advice = _advice(self._trash_on(error.directory), namespace)
-            raise NoRoomError(f"{error}. {advice}") from None
+        except ExhaustedError as error:
+            raise self.explain(error, namespace) from None
 
     def of_disk(self, disk: str) -> dict[str, int | str]:
         """Return what another program on this host must leave free on a disk (`disk_id`), or {} if it has no trash."""
-        for directory in {Path(trashed.path).parent for trashed in list(self._trash.values()) if not trashed.is_shared}:
+        for directory in self._trash_directories():
             with suppress(OSError):
                 if is_on_disk(directory, disk) and (trash := self._trash_on(directory)):
-                    floor = self.levels(directory).floor(has_trash=True)
+                    floor = self.levels(directory).floor
                     return {"bytes": floor.size, "inodes": floor.inodes, "advice": _advice(trash, None)}
         return {}
 
-    def _has_trash(self, directory: Path) -> bool:
-        return bool(self._trash_on(directory)) or any(self._notes.glob(f"{replaced.NOTE_PREFIX}*"))
+    def _trash_directories(self) -> set[Path]:
+        return {Path(trashed.path).parent for trashed in list(self._trash.values()) if not trashed.is_shared}
 
     def _trash_on(self, directory: Path) -> list[TrashedVolume]:
         """The trashed volumes on a directory's disk, oldest first. Other shared directories may hang, and are skipped."""
@@ -204,11 +194,6 @@ class Room:
                 if Path(trashed.path).parent.stat().st_dev == device:
                     trash.append(trashed)
         return sorted(trash, key=lambda trashed: trashed.metadata.revision)
-
-
-def _free(directory: Path) -> Space:
-    disk = os.statvfs(directory)
-    return Space(disk.f_bavail * disk.f_frsize, disk.f_favail)
 
 
 def _advice(trash: Sequence[TrashedVolume], namespace: str | None) -> str:

@@ -1,7 +1,8 @@
 """The node's part of the volume trash, which keeps the data of deleted claims for a while.
 
-The node erases a trashed volume when it expires or is deleted. When pods fill a disk or a reserved volume needs space,
-some are erased early (`trashshares`). The agent's own temporary volumes go first (`room`).
+The node erases a trashed volume when it expires or is deleted. Some are erased early if a pod would be evicted, a disk
+is about to be full or a reserved volume needs space (`trashshares`). The agent's own temporary data (`room`) and unused
+images go first.
 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
@@ -13,9 +14,9 @@ import asyncio
 import logging
 import os
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -35,7 +36,9 @@ from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)
 
-TICK_S: Final = 1.0
+TICK_S: Final = 0.5
+SETTLE_S: Final = 1.0  # how long a file system may take to show the blocks that an erasure has freed
+IMAGES_S: Final = 10.0  # how long an early erasure waits for the removal of unused images
 CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to confirm an erasure
 RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, any trash is erased, however little that helps
 
@@ -46,8 +49,6 @@ class _Progress:
 
     device: int | None = None  # the disk's device, or None until the volume has been unmounted
     usage: tuple[int, int] | None = None  # bytes and inodes
-    # Whether its bytes, and its inodes, are within its namespace's share.
-    is_guaranteed: list[bool] = field(default_factory=lambda: [False, False])
     is_empty: bool = False  # the data is deleted
     is_erased: bool = False  # the description and the note are deleted too
     error: str = ""
@@ -55,7 +56,12 @@ class _Progress:
 
 
 class Trash:
-    """The trashed volumes of this node. `send` sends a message to the control plane, if there is a session."""
+    """The trashed volumes of this node.
+
+    Args:
+        send: sends a message to the control plane, if there is a session.
+        remove_images: removes the unused images on a device, and returns whether there were any.
+    """
 
     def __init__(
         self,
@@ -70,6 +76,7 @@ class Trash:
         in_thread: InThread,
         clock: Clock,
         sleep: Sleep,
+        remove_images: Callable[[int], Awaitable[bool]] | None = None,
     ) -> None:
         self._trash = trash
         self._volumes = volumes
@@ -82,6 +89,7 @@ class Trash:
         self._in_thread = in_thread
         self._clock = clock
         self._sleep = sleep
+        self._remove_images = remove_images
         self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
@@ -101,13 +109,13 @@ class Trash:
             return True
         if self._clock.monotonic() - self._worked_at >= STALLED_S:
             return False
-        guaranteed = 0
+        total = 0
         for progress in [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]:
             if progress.device in (device, None) and not progress.is_empty and not progress.retry_at:
-                if progress.usage is None or (progress.usage[inodes] > 0 and not progress.is_guaranteed[inodes]):
+                if progress.usage is None:
                     return True
-                guaranteed += progress.usage[inodes]
-        return guaranteed > missing
+                total += progress.usage[inodes]
+        return total >= max(1, missing)
 
     def _is_freeing(self, device: int) -> bool:
         return device in self._freed_at and self._clock.monotonic() - self._freed_at[device] < FREEING_S
@@ -178,6 +186,8 @@ class Trash:
         for device, candidates in by_device.items():
             try:
                 victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
+                if victims and await self._has_removed_images(device):
+                    victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
             except OSError as error:
                 self._record_failure(candidates[0], error)
                 self._progress[candidates[0].uid].device = None
@@ -213,6 +223,15 @@ class Trash:
         if progress.is_empty:
             self._report(trashed)
 
+    async def _has_removed_images(self, device: int) -> bool:
+        if self._remove_images is None:
+            return False
+        try:
+            async with asyncio.timeout(IMAGES_S):
+                return await self._remove_images(device)
+        except TimeoutError:
+            return True  # it may have removed some
+
     def _victims(
         self, device: int, candidates: Sequence[TrashedVolume], volumes: Sequence[PersistentVolume]
     ) -> list[TrashedVolume]:
@@ -237,7 +256,7 @@ class Trash:
         if self._room.is_writing(device):
             return []
         chosen = self._for_reservations(disk, device, candidates, volumes)
-        return chosen or self._for_shortage(disk, self._room.trash_levels(directory), candidates)
+        return chosen or self._for_shortage(disk, self._room.levels(directory), candidates)
 
     def _for_reservations(
         self,
@@ -264,12 +283,10 @@ class Trash:
             (True, disk.f_files, disk.f_favail),
         ):
             threshold, margin = levels.threshold[inodes], levels.margin[inodes]
-            if free >= threshold + margin:
+            if free >= 2 * max(threshold, margin):  # count the files before the space is needed, as that is slow
                 continue
             entries = [self._entry(trashed, inodes) for trashed in candidates]
             kept = trashshares.guaranteed(entries, capacity)
-            for entry in entries:
-                self._progress.get(entry.uid, _Progress()).is_guaranteed[inodes] = entry in kept
             reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
             if chosen := trashshares.for_shortage(entries, kept, free, threshold, margin, reserve):
                 return chosen
@@ -300,7 +317,7 @@ class Trash:
                 if trashed.state == ERASING or self._progress[trashed.uid].is_empty:
                     freed = f"{size / 2**20:.1f} MiB and {inodes + 1} inodes"
                     self._warn(trashed, "TrashErasedEarly", f"was erased from the trash to free disk space: {freed}")
-        await self._sleep(TICK_S)  # measure again only when the file system shows the freed blocks
+        await self._sleep(SETTLE_S)
 
     def _report(self, trashed: TrashedVolume) -> None:
         erased = self._progress[trashed.uid].is_erased

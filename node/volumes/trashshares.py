@@ -5,9 +5,9 @@ erased only if the disk is nearly full. For evictions its space counts as free, 
 
 The oldest volumes of the namespace with the most trash go first, and only as many as needed. Inodes are treated alike.
 
-- Less than a margin is free above the eviction threshold: volumes outside their namespace's share are erased.
+- A pod would be evicted: volumes outside their namespace's share are erased, but only if that prevents the eviction.
 - A reserved volume needs space: its own namespace's volumes go first, and then those outside their share.
-- Less than the margin is free at all: volumes within their share go too, because running pods come first.
+- Less than the margin is free: any volume may go, those within their share last, because running pods come first.
   If the whole trash cannot restore the margin, they stay until a tenth of the margin is left.
 """
 
@@ -63,13 +63,16 @@ def choose(entries: Sequence[Entry], missing: float, last: set[Entry]) -> list[E
 def for_shortage(
     entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float, reserve: float
 ) -> list[Entry]:
-    """Choose the volumes to erase so that the disk stays `margin` above its eviction threshold.
+    """Choose the volumes to erase so that no pod is evicted, and the disk does not fill up.
 
     The volumes in `kept` are erased only to keep `margin` free or, if the whole trash cannot do that, `reserve`.
     """
-    spare = sum(entry.size for entry in entries if entry not in kept)
-    least = margin if free + sum(entry.size for entry in entries) >= margin else reserve
-    return choose(entries, max(min(threshold + margin - free, spare), least - free), kept)
+    total = sum(entry.size for entry in entries)
+    for_eviction = 0
+    if free + total >= threshold:  # otherwise a pod is evicted anyway, which may free enough
+        for_eviction = threshold - free - sum(entry.size for entry in kept)
+    least = margin if free + total >= margin else reserve
+    return choose(entries, max(for_eviction, least - free), kept)
 
 
 def for_reservation(entries: Sequence[Entry], kept: set[Entry], namespace: str, missing: int) -> list[Entry]:

@@ -117,7 +117,9 @@ class Creator:
         with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
             path = Path(directory, catalog.STATE)
             try:
-                await snapshots.save(self.client.snapshot_parts(), path)
+                await snapshots.save(
+                    self.client.snapshot_parts(), path, floor=await room.floor_for(self.client, path.parent)
+                )
             except snapshots.SnapshotFileError as error:
                 raise BackupError(str(error)) from None
             return {catalog.STATE: await asyncio.to_thread(path.read_bytes)}

@@ -212,8 +212,5 @@ def prune(
     for group in (manifests, archives):
         for start in range(0, len(group), FORGET_BATCH):
             restic.run("forget", *group[start : start + FORGET_BATCH])
-    try:
-        restic.run("prune")  # also if nothing has expired: an interrupted backup or prune leaves unused data
-    except NoSpaceError:
-        restic.run("prune", "--max-repack-size=0")  # deletes only the files that are completely unused
+    restic.prune()  # also if nothing has expired: an interrupted backup or prune leaves unused data
     return sorted(doomed)

@@ -89,6 +89,7 @@ class Restic:
     warn: Callable[[str], None] = field(default=lambda _message: None)
     scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
     check_room: Callable[[int], None] = field(default=lambda _file_bytes: None)  # stops an upload (see `room`)
+    spare_bytes: Callable[[], int] | None = None  # how much may be added to a repository on a node's disk
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -152,6 +153,22 @@ class Restic:
                 time.sleep(LOCK_POLL_S)
             self._output(("unlock",))  # removes only the locks of processes that are gone
         return self._output(arguments)
+
+    def prune(self) -> None:
+        """Free the space of unused data. Repacking a file first needs space for its copy, so that may be limited."""
+        limit = []
+        if self.spare_bytes is not None:
+            spare_bytes = max(0, self.spare_bytes())
+            limit = [f"--max-repack-size={spare_bytes}"]
+            if not spare_bytes:
+                self.warn(
+                    f"the disk of {self.display_name} is nearly full, so only completely unused files are deleted. "
+                    "Prune again when it has more space"
+                )
+        try:
+            self.run("prune", *limit)
+        except NoSpaceError:
+            self.run("prune", "--max-repack-size=0")
 
     def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
         with self._process(arguments, source) as (_, output):

@@ -35,7 +35,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, ownership, pruning
+from steersman_cli.backup import catalog, ownership, pruning, room
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.noderecovery.job import StepReporter, recover
 from steersman_cli.backup.restic import BackupError, Restic
@@ -155,7 +155,7 @@ def _restic(job: pb.BackupJob, directory: Path, reporter: Progress) -> Restic:
         )
         ssh_config = _private_file(directory / "ssh-config", "\n".join(options).encode())
         flags.append(f"--option=sftp.command=ssh -F {ssh_config} -p {port} {account} -s sftp")
-    return Restic(repository, None, flags, reporter.warn, scope=job.status.tag)
+    return room.guarded_without_cluster(Restic(repository, None, flags, reporter.warn, scope=job.status.tag))
 
 
 def _open_repository(request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter) -> str:
@@ -200,7 +200,7 @@ def _back_up(
     request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter, result: pb.BackupJobResult
 ) -> None:
     """Create and verify a backup. Prune old backups only if the new backup is readable."""
-    manifest = asyncio.run(_create(request, status.schedule, restic, reporter))
+    manifest, restic = asyncio.run(_create(request, status.schedule, restic, reporter))
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
     reporter.warnings += [
@@ -260,11 +260,12 @@ async def _recover(request: Request, job: pb.BackupJob) -> pb.NodeRecoveryPlan:
 
 async def _create(
     request: Request, schedule: pb.BackupSchedule, restic: Restic, reporter: Reporter
-) -> catalog.Manifest:
+) -> tuple[catalog.Manifest, Restic]:
+    """Returns the manifest, and the repository with the limits of `room`."""
     cluster = _cluster(request, schedule.cluster_name)
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
         with ClusterRegistry.of(cluster) as registry:
-            manifest, _ = await Creator(
+            creator = Creator(
                 client,
                 registry,
                 restic,
@@ -272,8 +273,9 @@ async def _create(
                 reporter,
                 schedule.max_freeze_seconds,
                 hook_budget_s=schedule.timeout_seconds / 4,
-            ).run()
-    return manifest
+            )
+            manifest, _ = await creator.run()
+    return manifest, creator.restic
 
 
 def _limited(messages: Sequence[str]) -> list[str]:

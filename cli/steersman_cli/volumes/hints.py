@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from steersman.document import annotations_of
 from steersman_common.localvolumes import LEFT_ON
 from steersman_common.trash import TRASHED
 from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of
 from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
+
+UNCONFIRMED: Final = "Unconfirmed"
 
 
 def report(listing: Listing, volume: Volume) -> dict[str, Any]:
@@ -21,16 +23,30 @@ def report(listing: Listing, volume: Volume) -> dict[str, Any]:
     return {**volume.to_dict(), "relation": str(relation), "mayBeNewest": bool(copies.why_needed)}
 
 
+def doubt_about(listing: Listing, volume: Volume) -> str:
+    """Return MISSING or UNCONFIRMED for a trashed volume that its node has not just found, and otherwise ""."""
+    if volume.status != TRASHED:
+        return ""
+    if volume.presence == Presence.ABSENT:
+        return MISSING
+    return UNCONFIRMED if volume.presence == Presence.UNKNOWN and volume.node in listing.gaps else ""
+
+
 def for_listing(listing: Listing) -> Iterator[str]:
     """Yield the lines below the table of `steer volume list`."""
-    if any(volume.status == TRASHED for volume in listing.trash):
+    if any(volume.status == TRASHED and not doubt_about(listing, volume) for volume in listing.trash):
         yield (
             "Trashed: bring the data back with `steer volume restore NAME`. "
             "Time during which the cluster is off or suspended delays the expiry."
         )
     for volume in listing.trash:
-        if volume.status == TRASHED and volume.presence == Presence.ABSENT:
+        if (doubt := doubt_about(listing, volume)) == MISSING:
             yield f"Trashed: {volume.node} has no data of {volume.name}."
+        elif doubt == UNCONFIRMED:
+            yield (
+                f"Unconfirmed: {volume.name} can be restored only if {volume.node} returns with its disk before the "
+                "volume expires. Keep your backups of its claim."
+            )
     for volume in listing.volumes:
         if volume.status == ORPHANED:
             yield f"Orphaned: {advice_for(listing, volume)}."

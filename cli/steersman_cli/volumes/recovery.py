@@ -180,7 +180,8 @@ async def _how_to_release(client: AsyncClient, volume: Volume) -> str:
         return "This is the claim's current data. It does not go to the trash, so deleting the claim erases it"
     namespace, _, claim = volume.claim.partition("/")
     command = shell_command("steer delete pvc {}", claim, namespace=namespace)
-    return f"Delete the claim first, and {fate_of(stored, period_s)}: {command}"
+    node = await or_none(client.get(Node, volume.node)) if volume.node else None
+    return f"Delete the claim first, and {fate_of(stored, period_s, node)}: {command}"
 
 
 def _check_unclaimed(volume: Volume, rule: str) -> None:

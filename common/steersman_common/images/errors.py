@@ -20,6 +20,7 @@ class Cause(Enum):
     PLATFORM = "no match for platform"
     NOT_FOUND = "not found"
     DENIED = "access denied"
+    NO_SPACE = "not enough free space"
     OTHER = ""
 
 

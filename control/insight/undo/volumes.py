@@ -38,7 +38,7 @@ def fate_of_data(view: View, claim: Document) -> str:
     volume = view.get(PersistentVolume, "", claim["spec"].get("volumeName", ""))
     if volume is None:
         return "any data that it has by then may be erased"
-    return trash.fate_of(volume, _trash_period(view, volume))
+    return trash.fate_of(volume, _trash_period(view, volume), view.get(Node, "", node_of(volume)))
 
 
 def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: MayPatch) -> list[Inverse]:

@@ -59,6 +59,10 @@ REASONS: Final = {
         "image {image} is not built for the platform of node {node}",
         "use an image for that platform, or select nodes by kubernetes.io/arch",
     ),
+    Cause.NO_SPACE: (
+        "the disk of {node} has too little free space for image {image}",
+        "free space on that disk, or erase trash that you no longer need",
+    ),
     Cause.DENIED: (
         "the registry denies access to image {image}: it is private, or does not exist{hint}",
         f"check its name; for a private image, {LOG_IN}",

@@ -49,6 +49,7 @@ class ImageCache:
         self._directory = directory
         self._blobs, self._partial = directory / "blobs", directory / "partial"
         self._limit_bytes = limit_bytes
+        self.keep_free: Callable[[Path], int] = lambda _directory: 0  # the floor of its disk, in bytes
 
     def read(
         self, digest: str, size: int, offset: int, download: Download, cancelled: Callable[[], bool]
@@ -139,7 +140,8 @@ class ImageCache:
         used = sum(entry_size for _, entry_size, _ in entries)
         excess = used + size - self._limit_bytes
         if needed:
-            excess = max(excess, RESERVE_BYTES + UNPACKED_FACTOR * size - shutil.disk_usage(self._directory).free)
+            reserve = max(RESERVE_BYTES, self.keep_free(self._directory))
+            excess = max(excess, reserve + UNPACKED_FACTOR * size - shutil.disk_usage(self._directory).free)
         if excess > used and needed:
             raise _BypassError("the cache's disk is nearly full")
         for _, entry_size, path in sorted(entries):

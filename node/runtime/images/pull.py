@@ -15,9 +15,11 @@ import asyncio
 import json
 import logging
 import ssl
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum
+from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import grpc
@@ -33,7 +35,7 @@ from node.runtime.images.peers import Peers, Tracker
 from node.runtime.images.reference import DEFAULT_DOMAIN, Reference
 from node.runtime.images.sharing import Sharing
 from node.runtime.images.sources import PullSettings, Source
-from node.runtime.images.unpack import Unpacker, chain_ids
+from node.runtime.images.unpack import CheckSpace, Unpacker, chain_ids
 from node.runtime.interface import (
     ERR_IMAGE_NEVER_PULL,
     ERR_IMAGE_PULL,
@@ -55,6 +57,7 @@ from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform, candidates, select
 from steersman_common.images.remote import RemoteImage
 from steersman_common.logs import fields
+from steersman_common.room import NoRoomError
 from steersman_common.shell import shell_command
 
 log = logging.getLogger("node.runtime.images.pull")
@@ -63,6 +66,9 @@ PULLS_AT_ONCE = 4
 UNREACHABLE_S = 30.0  # how long stand-ins are used without retrying an unreachable registry
 ORIGIN_LABEL = "steersman.io/cluster-registry"
 MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+
+# Runs the function that stores an image for a namespace's pod. It raises OSError if the disk lacks the space.
+SpaceLimit = Callable[[Callable[[CheckSpace], Awaitable[dict[str, Any]]], str], Awaitable[dict[str, Any]]]
 
 
 class Origin(Enum):
@@ -149,6 +155,13 @@ class Images:
         self._unreachable: dict[str, tuple[float, RegistryError]] = {}  # by registry: until when, and why
         self._cluster: ClusterImages | None = None
         self._sharing: Sharing | None = None
+        self._space_limit: SpaceLimit | None = None
+
+    def limit_space(self, limit: SpaceLimit, keep_free: Callable[[Path], int]) -> None:
+        """Let pulls use only free disk space. `keep_free` returns the bytes that the cache leaves free on its disk."""
+        self._space_limit = limit
+        if self._settings.cache is not None:
+            self._settings.cache.keep_free = keep_free
 
     def use_cluster(self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext]) -> None:
         """Ask the cluster's own registry before any other; see ClusterImages."""
@@ -307,6 +320,9 @@ class Images:
             raise RuntimeFailure(ERR_IMAGE_PULL, message, cause=self._cause(error)) from error
         except grpc.aio.AioRpcError as error:
             raise failure(error, ERR_IMAGE_PULL, context) from error
+        except OSError as error:
+            cause = Cause.NO_SPACE if isinstance(error, NoRoomError) else Cause.OTHER
+            raise RuntimeFailure(ERR_IMAGE_PULL, f"{context}: {error}", cause=cause) from error
         except MALFORMED as error:
             raise RuntimeFailure(
                 ERR_IMAGE_PULL, f"{context}: its manifest or configuration is malformed: {error!r}"
@@ -426,7 +442,11 @@ class Images:
                 access.AUDIENCE_LABEL: audience,
             }
             labels = {label: value for label, value in labels.items() if value}
-            config = await self._unpacker.store(name, source, manifests, labels, access.Reuse(owner, usable))
+            store = partial(self._unpacker.store, name, source, manifests, labels, access.Reuse(owner, usable))
+            if self._space_limit is None or (known is not None and known.digest == source.digest):
+                config = await store()
+            else:
+                config = await self._space_limit(store, user.namespace)
         image = replace(describe(name, manifests, config), grants=grants, audience=audience)
         self._known[name], self._origins[name] = image, origin
         self._offer()

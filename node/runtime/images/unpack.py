@@ -13,6 +13,7 @@ Blobs and snapshots of other pods' private images are not reused, because anyone
 The source must deliver those again.
 
 After a network failure or a restart of the agent the lease stays, and the next pull continues the partial downloads.
+A pull that runs out of disk space is stopped, and its data is deleted.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ LAYERS_AT_ONCE = 3  # concurrent layer downloads, as in containerd and Docker; a
 AHEAD_BYTES = 2 << 20  # a smaller layer is unpacked too quickly to be worth a temporary snapshot
 LEASE_PREFIX = "pull-"
 LEASE_LIFE = timedelta(hours=24)  # the longest pull, and how long an abandoned one keeps its downloads
+CHECK_SPACE_S = 0.05  # how often a pull measures the disk; the unpacked size of a layer is not known in advance
 UNPACK_S = 1800.0  # the time limit for unpacking one layer
 MAX_CONFIG_BYTES = 16 << 20
 WRITER_RELEASE_S = (0.05, 0.2, 1.0)  # retry delays while containerd still has a blob locked for an earlier writer
@@ -58,6 +60,8 @@ UNCOMPRESSED = "application/vnd.oci.image.layer.v1.tar"
 DETECTED = "application/vnd.docker.image.rootfs.diff.tar"
 GC_CONTENT = "containerd.io/gc.ref.content"
 GC_SNAPSHOT = "containerd.io/gc.ref.snapshot"
+
+CheckSpace = Callable[[int], None]  # raises OSError unless the disk has space for this many more bytes
 
 
 class _Layer(NamedTuple):
@@ -98,11 +102,12 @@ class Unpacker:
         manifests: Sequence[Manifest],
         labels: Mapping[str, str],
         reuse: Reuse,
+        check_space: CheckSpace = lambda _pending: None,
     ) -> dict[str, Any]:
         """Store the image that `manifests` lead to under a name, and return its configuration.
 
         Raises:
-            RegistryError, AioRpcError.
+            RegistryError, AioRpcError, OSError.
         """
         lease = _lease_of(name)
         leases, metadata = self._client.leases, self._client.metadata
@@ -110,18 +115,22 @@ class Unpacker:
             expiry = {"containerd.io/gc.expire": rfc3339(self._clock.now() + LEASE_LIFE)}
             create = leases.Create(leases_pb2.CreateRequest(id=lease, labels=expiry), metadata=metadata, timeout=10)
             await ignoring(create, grpc.StatusCode.ALREADY_EXISTS)
-            resumable = False
+            resumable = lacks_space = False
             try:
-                pull = _Pull(self._client, source, lease, self._entropy, self._lock, reuse)
+                pull = _Pull(self._client, source, lease, self._entropy, self._lock, reuse, check_space)
                 return await pull.run(name, manifests, labels)
             except (RegistryError, asyncio.CancelledError) as error:
                 resumable = (
                     not isinstance(error, RegistryError) or error.retryable or error.unreachable or error.status > 0
                 )
                 raise
+            except OSError:
+                lacks_space = True
+                raise
             finally:
                 if not resumable:
-                    release = leases.Delete(leases_pb2.DeleteRequest(id=lease), metadata=metadata, timeout=10)
+                    request = leases_pb2.DeleteRequest(id=lease, sync=lacks_space)
+                    release = leases.Delete(request, metadata=metadata, timeout=60 if lacks_space else 10)
                     await asyncio.shield(ignoring(release, *grpc.StatusCode))
 
     async def discard_unfinished(self, needed: Collection[str]) -> bool:
@@ -152,7 +161,9 @@ class _Pull:
         entropy: Entropy,
         lock: Callable[[str], asyncio.Lock],
         reuse: Reuse,
+        check_space: CheckSpace,
     ) -> None:
+        self._check_space = check_space
         self._reuse = reuse
         self._client = client
         self._source = source
@@ -170,7 +181,8 @@ class _Pull:
         diff_ids = config["rootfs"].get("diff_ids") or []
         if len(layers) != len(diff_ids):
             raise RegistryError(f"the image has {len(layers)} layers, but its configuration lists {len(diff_ids)}")
-        await self._fetch_and_unpack(layers, diff_ids, (config.get("config") or {}).get("Volumes") or ())
+        volumes = (config.get("config") or {}).get("Volumes") or ()
+        await self._while_space_lasts(asyncio.create_task(self._fetch_and_unpack(layers, diff_ids, volumes)))
         if diff_ids:
             await self._label(config_digest, {f"{GC_SNAPSHOT}.{self._client.snapshotter}": chain_ids(diff_ids)[-1]})
         parts = {f"{GC_CONTENT}.config": config_digest}
@@ -180,6 +192,16 @@ class _Pull:
             await self._store_manifest(index, {f"{GC_CONTENT}.m.0": child.digest})
         await self._save_image_record(name, manifests[0], labels)
         return config
+
+    async def _while_space_lasts(self, writing: asyncio.Task[None]) -> None:
+        """Wait for a task, and cancel it if the disk runs low. A full disk may also be why the task has failed."""
+        try:
+            while not writing.done():
+                await asyncio.wait([writing], timeout=CHECK_SPACE_S)
+                self._check_space(0)
+            writing.result()
+        finally:
+            await cancel_all(writing)
 
     async def _config(self, descriptor: Mapping[str, Any]) -> dict[str, Any]:
         config = None
@@ -286,6 +308,7 @@ class _Pull:
 
         try:
             offset = await send(content_pb2.STAT, total=size, expected=digest)
+            self._check_space(size - offset)
             async for chunk in chunks(offset):
                 offset = await send(content_pb2.WRITE, offset=offset, data=chunk)
             await send(content_pb2.COMMIT, total=size, expected=digest, offset=offset, labels=self._reuse.labels)

@@ -20,11 +20,12 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
-from node.volumes.room import Allowance, NoRoomError, Room
+from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.localvolumes import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
+from steersman_common.room import NoRoomError
 from steersman_common.volumearchives import BLOCK_FILE
 
 
@@ -122,14 +123,14 @@ class Restore:
     def directory(self, room: Room, *, keeps_old_data: bool) -> Iterator[Target]:
         """Yield the empty volume to unpack the archive into. Raises ConfigError, NoRoomError, OSError.
 
-        With `keeps_old_data`, the new data must leave room for the present data to stay in the trash.
+        `keeps_old_data` says whether the present data goes to the trash.
         """
         self._check()
         make_directory(self._path.parent, Path(self._path.anchor))
         is_shared, is_replacing = shared.is_shared(self._volume), keeps_old_data and self._has_data()
         try:
             with (
-                room.writing([self._path.parent], expects_trash=is_shared or is_replacing) as allowance,
+                room.writing([self._path.parent]) as allowance,
                 staging.staged(self._path, "restore", self._notes) as path,
             ):
                 with allowance.enforced():

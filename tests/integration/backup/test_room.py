@@ -4,17 +4,32 @@ from __future__ import annotations
 
 import json
 import random
+import shutil
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from steersman.types import Node
 from steersman_cli.backup import catalog, room
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
-from steersman_common import mountpoints
+from steersman_common import conditionfields, mountpoints
+from steersman_common.room import DiskFloor, DiskFloors, disk_id
 from tests.support.restic import create_repository
 
 MIB = 1 << 20
+LOTS = 2 << 30  # more than other processes write or delete during a test
+
+
+def cluster(*floors: tuple[Path, int]) -> Mock:
+    """A client of a cluster whose one node reports these floors, each as a directory and its spare bytes."""
+    fields = DiskFloors(
+        tuple(DiskFloor(disk_id(path), shutil.disk_usage(path).free - spare, 0) for path, spare in floors)
+    )
+    annotations = {conditionfields.ANNOTATION: conditionfields.annotation({fields: ""})}
+    return Mock(
+        list=AsyncMock(return_value=[Node.from_dict({"metadata": {"name": "node-1", "annotations": annotations}})])
+    )
 
 
 @pytest.fixture(autouse=True)
@@ -28,10 +43,10 @@ async def test_an_upload_stops_above_the_floor_of_the_node(tmp_path: Path, monke
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[Mock(node="node-1")]))
     monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(200, json.dumps(floor))))
     monkeypatch.setattr("os.statvfs", lambda _: Mock(f_bavail=102, f_frsize=MIB, f_files=0, f_fsid=1))
-    restic = await room.guarded(Mock(), Restic(str(tmp_path / "repository"), None, ("--no-cache",)))
+    restic = await room.guarded(cluster(), Restic(str(tmp_path / "repository"), None, ("--no-cache",)))
     manifest = catalog.Manifest("1", "prod", "", "0")
     with (
-        pytest.raises(NoSpaceError, match=r"node-1 keeps its trash there.*pvc-1"),
+        pytest.raises(NoSpaceError, match=r"trash of node-1.*pvc-1"),
         catalog.writing(restic, manifest, "volume.tar", Mock()) as writer,
     ):
         writer.write(random.Random(1).randbytes(3 * MIB))
@@ -43,9 +58,31 @@ async def test_the_trash_of_a_silent_node_is_found_on_the_disk(tmp_path: Path, m
     trash = [Mock(node="node-1", path=str(tmp_path / "pvc-1"))]
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=trash))
     monkeypatch.setattr(room.nodepages, "read", AsyncMock(return_value=(0, "the node is not connected")))
-    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_blocks=100, f_bavail=20, f_frsize=MIB, f_files=0, f_fsid=1))
+    monkeypatch.setattr("os.statvfs", lambda _: Mock(f_blocks=100, f_bavail=16, f_frsize=MIB, f_files=0, f_fsid=1))
     with pytest.raises(NoSpaceError, match="Start or upgrade the agent of node-1"):
-        await room.guarded(Mock(), Restic(str(tmp_path / "repository")))
+        await room.guarded(cluster(), Restic(str(tmp_path / "repository")))
+
+
+async def test_a_backup_does_not_start_on_a_low_disk_without_trash(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[]))
+    with pytest.raises(NoSpaceError, match="for the pods and the trash of node-1"):
+        await room.guarded(cluster((tmp_path, -LOTS)), Restic(str(tmp_path / "repository")))
+
+
+@pytest.mark.parametrize(("spare", "is_low"), [(-LOTS, True), (LOTS, False)])
+async def test_pruning_a_low_disk_neither_caches_nor_repacks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, spare: int, is_low: bool
+) -> None:
+    create_repository(tmp_path / "repository", "secret")
+    monkeypatch.setenv("RESTIC_CACHE_DIR", str(tmp_path / "cache"))
+    monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[]))
+    warnings: list[str] = []
+    restic = Restic(str(tmp_path / "repository"), warn=warnings.append)
+    (await room.guarded(cluster((tmp_path, spare)), restic, uploads=False)).prune()
+    assert (tmp_path / "cache").exists() != is_low
+    assert len(warnings) == (2 if is_low else 0)
 
 
 def test_no_repository_is_created_below_an_empty_mount_point(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

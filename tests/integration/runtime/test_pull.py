@@ -151,6 +151,22 @@ async def test_the_data_of_a_failed_pull_can_be_discarded(bench, mock):
     assert [request.offset for request in mock.asked("GET", "blobs")] == [0, 0]
 
 
+@pytest.mark.parametrize("stage", ["downloading", "unpacking"])
+async def test_a_pull_that_runs_out_of_space_leaves_nothing(bench, mock, containerd, stage):
+    name, layers = mock.add(f"too-large-{stage}", noisy_image(f"too-large-{stage}")), set(containerd.layers())
+
+    def check(pending):
+        if pending > 100_000 if stage == "downloading" else set(containerd.layers()) - layers:
+            raise OSError("not enough free space")
+
+    bench.runtime.limit_pulls(lambda store, _namespace: store(check), lambda _directory: 0)
+    with pytest.raises(RuntimeFailure, match="not enough free space"):
+        await bench.runtime.pull(name)
+    assert await bench.runtime.image(name) is None
+    assert set(containerd.layers()) <= layers
+    assert not await bench.runtime.discard_unfinished_pulls()
+
+
 async def test_a_pull_ends_with_its_last_caller_and_frees_its_slot(bench, mock):
     slow = [noisy_image(f"slow-{number}") for number in range(PULLS_AT_ONCE)]
     names = [mock.add(built.digest[-12:], built) for built in slow]

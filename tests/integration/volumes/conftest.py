@@ -46,7 +46,7 @@ class Disk:
         return PersistentVolume.from_dict({"metadata": {"name": name, "annotations": annotations}, "spec": spec})
 
     def clone(self, volume: PersistentVolume, *others: PersistentVolume) -> None:
-        clones.create(volume, self.notes, room_without_trash(self.notes), others)
+        clones.create(volume, self.notes, room_without_trash(), others)
 
 
 @pytest.fixture

@@ -15,8 +15,8 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, health, provisioned, shared
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
-from node.volumes.room import NoRoomError
 from steersman_common import localvolumes as local
+from steersman_common.room import NoRoomError
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 
 SIZES = {"local": "", "local-path": local.WATCHED, "reserved": local.RESERVED, "shared": "", "block": local.RESERVED}

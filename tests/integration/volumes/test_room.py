@@ -7,6 +7,7 @@ import hashlib
 import io
 import json
 import os
+import shutil
 import signal
 import tarfile
 from collections.abc import AsyncIterator, Iterable
@@ -22,10 +23,9 @@ from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, clones, copies, deletion, health, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
-from node.volumes.room import NoRoomError
 from node.volumes.transfer.streams import VolumeStreams
 from steersman_common import localvolumes as local
-from steersman_common.room import disk_id
+from steersman_common.room import NoRoomError, disk_id
 from steersman_common.volumearchives import BLOCK_FILE
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.transfers import Frame, Start
@@ -34,7 +34,7 @@ from tests.support.patience import until, wait_until
 
 NAME = "pvc-00000001-0000-0000-0000-000000000000"
 NO_SPACE = "not enough free space"
-FLOOR_MIB = 30  # the threshold, the trash's margin, and a quarter of that
+FLOOR_MIB = 30  # the threshold, and a quarter of the margin
 
 
 @pytest.fixture
@@ -138,25 +138,25 @@ async def test_the_error_names_the_trash(host: Host) -> None:
 
 async def test_a_restore_fits_once_the_trash_is_erased(host: Host) -> None:
     host.leave_free(FLOOR_MIB - 1)
-    host.trashed.clear()
+    shutil.rmtree(host.trashed.pop("pvc-1").path)
     transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([10 * MIB]))
     assert await transfer.refusal() == ""
 
 
 async def test_a_restore_stops_above_the_eviction_threshold_without_any_trash(host: Host) -> None:
     host.trashed.clear()
-    host.leave_free(16)
+    host.leave_free(FLOOR_MIB + 2)
     transfer = Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([4 * MIB]))
     assert NO_SPACE in await transfer.refusal()
 
 
 async def test_a_restore_does_not_cost_the_claim_that_is_deleted_next(host: Host) -> None:
     trashed = host.trashed.pop("pvc-1")
-    host.leave_free(FLOOR_MIB + 1)
+    host.leave_free(FLOOR_MIB + 11)
     assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive_of([10 * MIB])).refusal() == ""
     host.trashed["pvc-1"] = trashed
     await assert_trash_stays(host)
-    (host.parent / "written by a pod").write_bytes(b"x" * 4 * MIB)
+    (host.parent / "written by a pod").write_bytes(b"x" * 6 * MIB)
     await until(lambda: not host.trashed, "a pod's write erases it")
 
 
@@ -185,16 +185,13 @@ async def test_holes_and_hard_links_take_no_room(host: Host, tmp_path: Path) -> 
     assert await Transfer(host, host.volume(NAME, "directory"), "IMPORT").upload(archive).refusal() == ""
 
 
-@pytest.mark.parametrize(("spare_bytes", "succeeds"), [(1, False), (0, True)], ids=["kept", "no trash period"])
-async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(
-    host: Host, spare_bytes: int, succeeds: bool
-) -> None:
+async def test_an_overwrite_leaves_room_for_the_data_that_it_replaces(host: Host) -> None:
     host.trashed.clear()
     volume = host.volume(NAME, "directory")
     host.file_in(volume).write_text("newer")
-    transfer = Transfer(host, volume, "IMPORT_OVERWRITE", spare_bytes=spare_bytes, hold=True)
-    refusal = await transfer.upload(archive_of([55 * MIB]), ends=2).refusal()
-    assert (refusal == "", host.file_in(volume).exists()) == (succeeds, not succeeds)
+    transfer = Transfer(host, volume, "IMPORT_OVERWRITE", spare_bytes=1, hold=True)
+    assert NO_SPACE in await transfer.upload(archive_of([55 * MIB]), ends=2).refusal()
+    assert host.file_in(volume).read_text() == "newer"
 
 
 @pytest.mark.parametrize("ends", [0, 1], ids=["unpacking", "waiting to swap"])
@@ -261,7 +258,7 @@ async def test_a_clone_is_tried_again_only_when_there_is_more_room(host: Host, m
     copying = asyncio.create_task(volumes.copy())
     await until(lambda: failed.call_count >= 3, "three rounds have passed")
     assert create.call_count == 1
-    host.trashed.clear()
+    shutil.rmtree(host.trashed.pop("pvc-1").path)
     await until(volumes.names, "the clone is complete")
     copying.cancel()
 

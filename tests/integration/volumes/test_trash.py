@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator
 from unittest.mock import Mock
 
@@ -71,7 +72,7 @@ async def test_erasing_on_a_replaced_disk_is_reported(host: Host) -> None:
 async def test_a_low_disk_loses_only_its_oldest_volume(host: Host, layout: str, connected: bool) -> None:
     host.trashed |= {name: host.deleted(name, layout) for name in ("pvc-2", "pvc-1", "pvc-3")}
     host.connected = connected
-    host.leave_free(20)
+    host.leave_free(12)
     await until(host.reasons, "an event")
     host.connected = True
     await until(lambda: "pvc-1" not in host.trashed, "the record is gone")
@@ -95,8 +96,8 @@ async def test_evictions_wait_until_the_trash_is_empty(host: Host) -> None:
 async def test_a_shortage_of_inodes_spares_disk_images(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("node.volumes.trashshares.GUARANTEED", 0)
     host.trashed |= {"pvc-1": host.deleted("pvc-1", "block"), "pvc-2": host.deleted("pvc-2")}
-    host.least_inodes = 1 << 40
-    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, True, 1 << 40), "evictions may begin")
+    host.least_inodes = os.statvfs(host.parent).f_favail + 1
+    await until(host.reasons, "an event")
     assert host.names() == ["pvc-1.img"]
 
 
@@ -134,7 +135,7 @@ async def test_a_low_disk_spares_a_volume_whose_own_disk_is_not_mounted(host: Ho
 async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: Host) -> None:
     host.trashed |= {"pvc-1": host.deleted("pvc-1", namespace="modest", mebibytes=2)}
     host.trashed |= {"pvc-2": host.deleted("pvc-2", namespace="greedy", mebibytes=6)}
-    host.leave_free(12)
+    host.leave_free(19)
     device = host.parent.stat().st_dev
     await until(lambda: not host.trash.can_free(device, False, 3 * MIB), "the writer may be evicted")
     assert host.names() == ["pvc-1"]

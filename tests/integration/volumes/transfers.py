@@ -21,8 +21,8 @@ from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WAT
 Frame, Start = pb.StreamFrame, pb.VolumesStart
 
 
-def room_without_trash(notes: Path) -> Room:
-    return Room(lambda _: (0, 0), {}, notes, ManualClock())
+def room_without_trash() -> Room:
+    return Room(lambda _: (0, 0), {}, ManualClock())
 
 
 class Peer:
@@ -39,7 +39,7 @@ class Peer:
 class TransferHost:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
-        self.room = room_without_trash(self.notes)
+        self.room = room_without_trash()
         self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", Mock(paths=set), self.room)
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from steersman_common import localvolumes as local
 from steersman_common.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 
-THRESHOLD = 10 * MIB  # for evictions; the trash keeps another 16 MiB free
+THRESHOLD = 26 * MIB  # for evictions; below 16 MiB, the disk is about to be full
 
 
 class Host:
@@ -33,7 +33,7 @@ class Host:
         self.volumes: dict[str, PersistentVolume] = {}
         self.connected, self.events, self.clock = True, Mock(), ManualClock()
         self.least_inodes = 0
-        self.room = Room(lambda _: (THRESHOLD, self.least_inodes), self.trashed, self.notes, self.clock)
+        self.room = Room(lambda _: (THRESHOLD, self.least_inodes), self.trashed, self.clock)
         self.trash = Trash(
             self.trashed,
             self.volumes,

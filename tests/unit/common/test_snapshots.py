@@ -11,6 +11,7 @@ import pytest
 
 from steersman.v1 import cluster_pb2 as pb
 from steersman_common import snapshots
+from steersman_common.room import Floor, Space
 from steersman_common.snapshots import SnapshotFileError
 
 
@@ -107,3 +108,9 @@ async def test_a_file_is_never_overwritten(tmp_path):
     with pytest.raises(FileExistsError, match="choose another name"):
         await snapshots.save(stream(parts()), tmp_path / "s")
     assert (tmp_path / "s").read_text() == "mine"
+
+
+async def test_a_snapshot_that_would_go_below_the_floor_leaves_no_file(tmp_path) -> None:
+    with pytest.raises(OSError, match="not saved: not enough free space"):
+        await snapshots.save(stream(parts()), tmp_path / "s", floor=Floor("node-1", Space(1 << 60, 0)))
+    assert list(tmp_path.iterdir()) == []

@@ -20,7 +20,7 @@ from steersman.clock import SystemClock
 from steersman.config import ConfigError
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, pruning
+from steersman_cli.backup import catalog, pruning, room
 from steersman_cli.backup import restore as restoring
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
@@ -82,9 +82,22 @@ def open_repository(
     """The repository and a progress display. Errors in the block become the command's error message."""
     try:
         with transfer_progress() as progress:
-            yield Restic(repo, password_file, restic_flags, progress.warn), progress
+            yield room.guarded_without_cluster(Restic(repo, password_file, restic_flags, progress.warn)), progress
     except BackupError as error:
         raise click.ClickException(str(error)) from None
+
+
+def _guarded(session: Session, restic: Restic) -> Restic:
+    """Apply the floors that the cluster's nodes report, if there is a cluster that responds."""
+
+    async def guard(client: AsyncClient) -> Restic:
+        async with asyncio.timeout(CLAIMS_TIMEOUT_S):
+            return await room.guarded(client, restic, uploads=False)
+
+    try:
+        return session.run(guard)
+    except (ConfigError, ApiError, OSError):
+        return restic
 
 
 def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
@@ -355,7 +368,8 @@ def prune(session: Session, /, keep: int, dry_run: bool, output: str, **reposito
     Examples:
       steer backup prune --keep 14
     """
-    with open_repository(**repository) as (restic, progress):
+    with open_repository(**repository) as (unguarded, progress):
+        restic = _guarded(session, unguarded)
         progress.begin(f"pruning {restic.display_name}")
         claims = _current_claims(session, progress)
         deleted = pruning.prune(

@@ -23,6 +23,7 @@ from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.backup.room import floor_for
 from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
@@ -59,11 +60,12 @@ def save(session: Session, file: Path, output: str) -> None:
     """
 
     async def work(client: AsyncClient) -> pb.SnapshotHeader:
+        floor = await floor_for(client, file.parent)
         columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
         with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
             task = progress.add_task("saving", total=None)
             return await snapshots.save(
-                client.snapshot_parts(), file, lambda done: progress.update(task, completed=done)
+                client.snapshot_parts(), file, lambda done: progress.update(task, completed=done), floor
             )
 
     try:

@@ -123,7 +123,10 @@ def list_(session: Session, node: str, output: str) -> None:
         click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
         return
     columns = ["name", "status", "claim", "node", "capacity", *(("deleted", "expires") if listing.trash else ())]
-    rows = [[entry.to_dict().get(column) or "-" for column in columns] for entry in volumes]
+    records = [entry.to_dict() | {"data": hints.doubt_about(listing, entry)} for entry in volumes]
+    if any(record["data"] for record in records):
+        columns.append("data")
+    rows = [[record.get(column) or "-" for column in columns] for record in records]
     print_rows([[column.upper() for column in columns], *rows])
     for hint in hints.for_listing(listing):
         print_line(hint, err=True)

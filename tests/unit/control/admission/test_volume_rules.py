@@ -10,6 +10,8 @@ HOME = document("Namespace", "ka", {"uid": "ka-uid"})
 SETTINGS = document("Namespace", "kube-system", {"annotations": {PERIOD: "2h"}})
 CLAIM = document("PersistentVolumeClaim", "data", {"uid": "1"}, spec={"volumeName": "pvc-123456"})
 ADVICE = "To get it in a second claim, run `steer volume restore {0} --claim data-{1} -n ka`"
+WRITTEN = {local.LAYOUT: local.DIRECTORY}
+MISSING = WRITTEN | {local.PROBLEM: local.DATA_MISSING}
 POLICY = "persistentVolumeReclaimPolicy"
 
 
@@ -25,6 +27,11 @@ def volume(annotations=None, name="pvc-123456", node="n1", finalizers=(local.FIN
     return document("PersistentVolume", name, metadata, spec=usual | spec)
 
 
+def node(ready="True", pressure="False"):
+    conditions = [{"type": "Ready", "status": ready}, {"type": "DiskPressure", "status": pressure}]
+    return document("Node", "n1", status={"conditions": conditions})
+
+
 def trashed(name="pvc-123456", created="1", finalizers=(local.FINALIZER,), **spec):
     usual = {"namespaceUID": "ka-uid", "node": "n1", "volume": volume()}
     metadata = {"creationTimestamp": created, "finalizers": list(finalizers)}
@@ -35,8 +42,11 @@ def trashed(name="pvc-123456", created="1", finalizers=(local.FINALIZER,), **spe
     ("objects", "fate"),
     [
         ([volume()], "its data is erased"),
-        ([volume(**{POLICY: "Retain"}), SETTINGS], "its data stays in the released volume pvc-123456"),
-        ([volume(), SETTINGS], f"its data goes to the trash for up to 120m. {ADVICE.format('pvc-123456', '123456')}"),
+        ([volume(**{POLICY: "Retain"}), SETTINGS, node()], "its data stays in the released volume pvc-123456"),
+        (
+            [volume(WRITTEN), SETTINGS, node()],
+            f"its data goes to the trash for up to 120m. {ADVICE.format('pvc-123456', '123456')}",
+        ),
         ([volume(), SETTINGS, document("StorageClass", "fast", {"annotations": {PERIOD: "0"}})], "its data is erased"),
         ([volume(claimRef={"uid": "2"})], ""),
         ([volume() | {"metadata": {"name": "pvc-123456"}}], ""),
@@ -46,6 +56,41 @@ def trashed(name="pvc-123456", created="1", finalizers=(local.FINALIZER,), **spe
 def test_deleting_a_claim_says_what_becomes_of_its_data(objects, fate):
     warnings = verdict(None, cluster(*objects), old=CLAIM).warnings
     assert warnings == ([f"when the claim data is deleted, {fate}"] if fate else [])
+
+
+@pytest.mark.parametrize(
+    ("objects", "words", "offers_restore"),
+    [
+        ([volume(WRITTEN), node(pressure="True")], "may be erased at once", True),
+        ([volume(WRITTEN | {local.PROBLEM_REASON: local.LOW_ON_SPACE}), node()], "may be erased at once", True),
+        ([volume(WRITTEN | {local.PROBLEM: local.DISK_FULL}), node()], "may be erased at once", True),
+        ([volume(WRITTEN), node(ready="Unknown")], "its node n1 is not Ready", False),
+        ([volume(WRITTEN)], "its node n1 has left the cluster", False),
+        ([volume(WRITTEN, **{POLICY: "Retain"})], "its node n1 has left the cluster", False),
+        ([volume(MISSING), node()], "already missing", False),
+        ([volume(MISSING, **{POLICY: "Retain"}), node()], "already missing", False),
+        ([volume(MISSING | {local.PROBLEM_REASON: local.DISK_UNAVAILABLE}), node()], "not mounted", False),
+        ([volume(), node()], "no node has reported any data", False),
+    ],
+)
+def test_a_deletion_promises_only_what_the_node_has_confirmed(objects, words, offers_restore):
+    (warning,) = verdict(None, cluster(*objects, SETTINGS), old=CLAIM).warnings
+    assert words in warning
+    assert "goes to the trash" not in warning
+    assert ("steer volume restore" in warning) == offers_restore
+
+
+def test_a_shared_volume_goes_to_the_trash_without_the_node_that_provisioned_it():
+    shared = volume(WRITTEN, hostPath={"path": "/shared/pvc-123456"})
+    del shared["spec"]["local"]
+    (warning,) = verdict(None, cluster(shared, SETTINGS), old=CLAIM).warnings
+    assert "goes to the trash" in warning
+
+
+@pytest.mark.parametrize(("nodes", "state"), [([], "has left the cluster"), ([node(ready="False")], "is not Ready")])
+def test_a_new_claim_is_not_offered_the_trash_of_a_lost_node(nodes, state):
+    (warning,) = verdict(CLAIM | {"spec": {}}, cluster(trashed(), *nodes, namespace=HOME)).warnings
+    assert f"whose node n1 {state}" in warning
 
 
 @pytest.mark.parametrize(
@@ -60,7 +105,7 @@ def test_deleting_a_claim_says_what_becomes_of_its_data(objects, fate):
     ],
 )
 def test_a_new_empty_claim_is_told_of_its_newest_data_in_the_trash(trash, spec, newest):
-    claim, view = CLAIM | {"spec": spec}, cluster(*trash, namespace=HOME)
+    claim, view = CLAIM | {"spec": spec}, cluster(*trash, node(), namespace=HOME)
     advice = ADVICE.format(f"pvc-{newest}", newest)
     warning = f"the claim data does not get its earlier data, which is in the trash. {advice}"
     assert verdict(claim, view).warnings == ([warning] if newest else [])

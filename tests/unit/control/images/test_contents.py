@@ -1,7 +1,7 @@
 import hashlib
 import os
 from contextlib import nullcontext
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -9,6 +9,7 @@ from control.images import contents as module
 from control.images.contents import Contents, DigestError, RegistryFullError
 from control.images.peers import Peers
 from steersman.clock import ManualClock, SystemClock, SystemEntropy
+from steersman_common.room import Floor, Space
 
 
 def digest_of(data):
@@ -55,6 +56,16 @@ async def test_the_disk_keeps_room_for_the_log(tmp_path, monkeypatch):
     monkeypatch.setattr(module, "RESERVE", 1 << 60)
     with pytest.raises(RegistryFullError, match="reserved for the Raft log"):
         await contents(tmp_path).start_upload(1)
+
+
+async def test_an_upload_stops_at_the_floor_of_a_node_on_the_same_disk(tmp_path):
+    floor = AsyncMock(return_value=None)
+    upload = await Contents(tmp_path, 1 << 30, SystemClock(), SystemEntropy(), floor).start_upload()
+    await upload.add(bytes(module.CHECK_BYTES))
+    floor.return_value = Floor("node-1", Space(1 << 60, 0))
+    with pytest.raises(RegistryFullError, match="for the pods and the trash of node-1"):
+        await upload.add(b"x")
+    await upload.abort()
 
 
 async def test_only_old_contents_without_a_name_are_swept(tmp_path):

@@ -87,7 +87,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
         asyncio.to_thread,
         asyncio.sleep,
         report,
-        Room(lambda _: (0, 0), {}, notes, ManualClock()),
+        Room(lambda _: (0, 0), {}, ManualClock()),
     )
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())

@@ -14,7 +14,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure as erasure_code
 from node.volumes import lineage, provisioned, replaced, staging, trashfiles
 from node.volumes.room import FREEING_S, STALLED_S, Room
-from node.volumes.trash import TICK_S, Trash
+from node.volumes.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
@@ -45,7 +45,7 @@ class Host:
         monkeypatch.setattr(
             trashfiles, "usage", lambda trashed: (self.sizes[trashed.name] * MIB, self.sizes[trashed.name])
         )
-        room = Room(lambda _: (100 * MIB, 100), self.trashed, self.notes, self.clock)
+        room = Room(lambda _: (100 * MIB, 100), self.trashed, self.clock)
         namespaces = {"shop": Namespace.from_dict({"metadata": {"uid": "shop-uid"}})}
         parts = (self.notes, room, self.sent.append, self.events, self._in_thread, self.clock, self._sleep)
         self.trash = Trash(self.trashed, self.volumes, self.pods, namespaces, *parts)
@@ -59,10 +59,10 @@ class Host:
         return function(*arguments)
 
     async def _sleep(self, seconds):
-        if seconds == TICK_S:
+        if seconds in (TICK_S, SETTLE_S):
             await self._tick.wait()
 
-    async def tick(self, seconds=TICK_S):
+    async def tick(self, seconds=1.0):
         """Let the trash work once, and return its reports."""
         self.sent.clear()
         self.clock.advance(seconds)
@@ -199,8 +199,8 @@ async def test_a_failure_is_reported_once_and_retried_after_a_pause(host, monkey
 
 
 @pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
-@pytest.mark.parametrize(("free", "left"), [(150, "123"), (149, "23"), (90, "23"), (89, "3"), (50, "3")])
-async def test_a_low_disk_loses_its_oldest_trash_but_not_the_namespaces_share(host, resource, free, left):
+@pytest.mark.parametrize(("free", "left"), [(100, "123"), (50, "123"), (49, "23"), (0, "23")])
+async def test_the_namespaces_share_counts_as_free_until_the_disk_is_nearly_full(host, resource, free, left):
     for name in ("pvc-3", "pvc-1", "pvc-2"):
         host.delete(name)
     setattr(host, resource, free)
@@ -208,9 +208,32 @@ async def test_a_low_disk_loses_its_oldest_trash_but_not_the_namespaces_share(ho
     assert "".join(name[-1] for name in host.names()) == left
 
 
+@pytest.mark.parametrize("resource", ["free_mib", "free_inodes"])
+@pytest.mark.parametrize(("free", "left"), [(100, "12"), (99, "2")])
+async def test_trash_is_erased_only_below_the_eviction_threshold(host, resource, free, left):
+    for name in ("pvc-2", "pvc-1"):
+        host.delete(name, size=101)
+    setattr(host, resource, free)
+    await host.tick()
+    assert "".join(name[-1] for name in host.names()) == left
+
+
+@pytest.mark.parametrize(("images_mib", "left"), [(10, ["pvc-1"]), (9, [])])
+async def test_unused_images_are_removed_before_trash(host, images_mib, left):
+    async def remove_images(_device):
+        host.free_mib += images_mib
+        return True
+
+    host.trash._remove_images = remove_images
+    host.delete(size=101)
+    host.free_mib = 90
+    await host.tick()
+    assert host.names() == left
+
+
 async def test_an_early_erasure_is_requested_first_and_recorded_with_its_size(host):
     host.delete(size=101)
-    host.free_mib = 149
+    host.free_mib = 99
     assert await host.tick() == [erasure(erased=False)] * 2
     assert host.warnings() == [
         f"TrashErasedEarly {ABOUT} was erased from the trash to free disk space: 101.0 MiB and 102 inodes"
@@ -222,7 +245,7 @@ async def test_an_early_erasure_is_requested_first_and_recorded_with_its_size(ho
 )
 async def test_the_control_planes_answer_decides_an_early_erasure(host, answer, left):
     host.delete(size=101)
-    host.free_mib = 149
+    host.free_mib = 99
     host.trash._send = lambda _: host.record(metadata=answer)
     await host.tick()
     assert (host.names(), len(host.warnings())) == (left, 0 if left else 1)
@@ -230,7 +253,7 @@ async def test_the_control_planes_answer_decides_an_early_erasure(host, answer, 
 
 async def test_data_of_an_unknown_volume_is_not_erased_without_an_answer(host):
     host.delete(size=101, uid="")
-    host.free_mib = 149
+    host.free_mib = 99
     await host.tick()
     assert host.names() == ["pvc-1"]
     assert host.warnings()[0].endswith("will retry: the control plane has not confirmed its erasure")
@@ -251,10 +274,10 @@ async def test_a_reservation_takes_its_own_namespaces_trash_if_that_is_enough(ho
 async def test_evictions_wait_only_for_trash_that_can_free_enough(host):
     host.delete()
     assert host.trash.can_free(host.device, False, 999 * MIB)  # not measured yet
-    host.free_mib = 149
+    host.free_mib = 99
     await host.tick()
-    assert [host.trash.can_free(host.device, False, missing * MIB) for missing in (59, 60)] == [True, False]
-    assert host.trash.can_free(host.device, True, 999)  # its inodes are not within a share
+    assert [host.trash.can_free(host.device, False, missing * MIB) for missing in (60, 61)] == [True, False]
+    assert [host.trash.can_free(host.device, True, missing) for missing in (60, 61)] == [True, False]
     assert not host.trash.can_free(host.device + 1, False)
     host.clock.advance(STALLED_S)
     assert not host.trash.can_free(host.device, False)

@@ -24,6 +24,22 @@ def entries_of(text):
     return [Entry(word, word[0], int(word[1:])) for word in text.split()]
 
 
+@pytest.mark.parametrize(
+    ("trash", "kept", "free", "erased"),
+    [
+        ("a120", "", 150, ""),
+        ("a120", "", 149, "a120"),
+        ("a120 b20", "b20", 130, ""),  # the share counts as free, so no pod would be evicted
+        ("a120 b20", "b20", 129, "a120"),
+        ("a60 b10", "b10", 80, "a60"),
+        ("a60 b10", "b10", 79, ""),  # a pod is evicted in any case
+        ("a60 b10", "b10", 49, "a60"),  # the disk is about to be full
+    ],
+)
+def test_trash_is_erased_only_if_that_prevents_an_eviction(trash, kept, free, erased):
+    assert uids(for_shortage(entries_of(trash), set(entries_of(kept)), free, 150, 50, 5)) == erased
+
+
 def uids(entries):
     return " ".join(entry.uid for entry in entries)
 

@@ -1,0 +1,56 @@
+"""Keeps image pulls within free disk space (`node.volumes.room`), and frees the space of unused images first."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TypeVar
+
+from node.host.isolation import InThread
+from node.pressure.signals import device_of
+from node.runtime.interface import RuntimeFailure
+from node.volumes.room import ExhaustedError, Room
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+
+class ImageRoom:
+    """The disk of containerd's directory. `remove_unused` removes unused images, and returns whether there were any."""
+
+    def __init__(
+        self, room: Room, directory: Path, remove_unused: Callable[[], Awaitable[bool]], in_thread: InThread
+    ) -> None:
+        self._room = room
+        self._directory = directory
+        self._remove_unused = remove_unused
+        self._in_thread = in_thread
+
+    async def remove_unused(self, device: int) -> bool:
+        """Remove the unused images if they are on this device. Returns whether there were any."""
+        return device == await self._in_thread(device_of, self._directory) and await self._try_removal()
+
+    async def within_free_space(self, store: Callable[[Callable[[int], None]], Awaitable[T]], namespace: str) -> T:
+        """Store an image. If it does not fit, remove the unused images and try again. Raises NoRoomError, OSError.
+
+        `store` gets `Allowance.check`, and deletes what it has written if that fails.
+        """
+        has_retried = False
+        while True:
+            try:
+                allowance = await self._in_thread(self._room.allowance, [self._directory])
+                with self._room.holding(allowance):
+                    return await store(allowance.check)
+            except ExhaustedError as error:
+                if has_retried or not await self._try_removal():
+                    raise await self._in_thread(self._room.explain, error, namespace) from None
+                has_retried = True
+
+    async def _try_removal(self) -> bool:
+        try:
+            return await self._remove_unused()
+        except RuntimeFailure as error:  # on a full disk, containerd may be unable to delete anything
+            log.warning("unused images cannot be removed: %s", error)
+            return False

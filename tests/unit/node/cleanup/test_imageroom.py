@@ -1,0 +1,61 @@
+"""A pull gets only free space, and that of unused images."""
+
+import os
+from unittest.mock import AsyncMock
+
+import pytest
+
+from node.cleanup.imageroom import ImageRoom
+from node.volumes.room import Room
+from steersman.clock import ManualClock
+from steersman_common.room import NoRoomError
+
+MIB = 1 << 20
+
+
+class Disk:
+    """1000 MiB with an eviction threshold of 150, and so with a floor of 162.5."""
+
+    def __init__(self, directory, monkeypatch, free_mib, unused_mib):
+        self.free_mib, self.unused_mib = free_mib, unused_mib
+        monkeypatch.setattr(os, "statvfs", self._statvfs)
+        self.room = Room(lambda _: (150 * MIB, 0), {}, ManualClock())
+        self.images = ImageRoom(self.room, directory, self._remove_unused, AsyncMock(side_effect=lambda f, *a: f(*a)))
+
+    def _statvfs(self, _path):
+        return os.statvfs_result((MIB, MIB, 1000, self.free_mib, self.free_mib, 0, 0, 0, 0, 255))
+
+    async def _remove_unused(self):
+        removed, self.unused_mib = self.unused_mib, 0
+        self.free_mib += removed
+        return removed > 0
+
+
+async def store_100_mib(check):
+    check(100 * MIB)
+    return "stored"
+
+
+@pytest.mark.parametrize(("free_mib", "unused_mib", "left_mib"), [(263, 50, 50), (262, 1, 0), (155, 108, 0)])
+async def test_unused_images_are_removed_only_if_a_pull_needs_their_space(
+    tmp_path, monkeypatch, free_mib, unused_mib, left_mib
+):
+    disk = Disk(tmp_path, monkeypatch, free_mib, unused_mib)
+    assert await disk.images.within_free_space(store_100_mib, "shop") == "stored"
+    assert disk.unused_mib == left_mib
+
+
+async def test_a_pull_that_does_not_fit_fails(tmp_path, monkeypatch):
+    with pytest.raises(NoRoomError, match="163 MiB must stay free"):
+        await Disk(tmp_path, monkeypatch, 261, 1).images.within_free_space(store_100_mib, "shop")
+
+
+async def test_attempts_on_a_low_disk_do_not_delay_evictions(tmp_path, monkeypatch):
+    disk = Disk(tmp_path, monkeypatch, 100, 0)
+    with pytest.raises(NoRoomError):
+        await disk.images.within_free_space(store_100_mib, "shop")
+    assert not disk.room.is_writing(tmp_path.stat().st_dev)
+
+
+async def test_images_are_not_removed_for_another_disk(tmp_path, monkeypatch):
+    assert not await Disk(tmp_path, monkeypatch, 100, 50).images.remove_unused(tmp_path.stat().st_dev + 1)
