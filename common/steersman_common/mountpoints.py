@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 FSTAB: Final = Path("/etc/fstab")
+UNITS: Final = Path("/etc/systemd/system")
 
 
 def unescaped(point: str) -> str:
@@ -56,6 +57,20 @@ def unmounted_in_fstab(directory: Path) -> Path | None:
         if len(fields) < 3 or fields[0].startswith("#") or not fields[1].startswith("/"):
             continue
         point = Path(unescaped(fields[1]))
+        if directory.is_relative_to(point) and not is_mounted(point):
+            return point
+    return None
+
+
+def unmounted_in_units(directory: Path) -> Path | None:
+    """Like `unmounted_in_fstab`, for systemd's enabled mount and automount units. Raises OSError."""
+    directory = directory.resolve()
+    for unit in (*UNITS.glob("*.wants/*mount"), *UNITS.glob("*.requires/*mount")):
+        if unit.suffix not in (".mount", ".automount"):
+            continue
+        # The unit's name is its mount point: "-" stands for "/", and other bytes may be escaped.
+        name = os.fsencode(unit.stem).replace(b"-", b"/")
+        point = Path("/", os.fsdecode(re.sub(rb"\\x([0-9a-f]{2})", lambda escape: bytes([int(escape[1], 16)]), name)))
         if directory.is_relative_to(point) and not is_mounted(point):
             return point
     return None

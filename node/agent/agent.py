@@ -136,6 +136,7 @@ class Agent:
             "object cache": parts.object_files.run,
             "local volumes": parts.local_volumes.run,
             "volume health": parts.volume_monitor.run,
+            "mount points": parts.record_mount_points,
             "volume trash": parts.trash.run,
             "volume cloning": parts.local_volumes.copy,
             "volume usage": parts.claim_usage.run,

@@ -58,7 +58,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.state.tokens import ServiceAccountTokens
 from node.status.nodestatus import Observer, allocatable
 from node.status.updater import StatusUpdater
-from node.volumes import handmade
+from node.volumes import handmade, seenmounts
 from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import unreadable_directories, volumes_on_disk
@@ -371,6 +371,12 @@ class Parts:
         self.streams = StreamServer(
             self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages, volume_streams, inspections
         )
+
+    async def record_mount_points(self) -> None:
+        """Record the host's mount points until cancelled, except those that the agent and its plug-ins create."""
+        config = self.config
+        own = (config.pods_dir, config.kubelet_root, config.data_dir / "runtime")
+        await seenmounts.keep_recording(self.volumes.notes, own, in_thread, self.sleep)
 
     def _pod_documents(self) -> list[bytes]:
         """The assigned pods with their current status. The leader does not send back what the agent has reported."""

@@ -2,7 +2,8 @@
 
 The agent notes the mount point of each directory in which it has seen data. While nothing is mounted there, it cannot
 tell what the disk holds. It then creates and deletes nothing in that directory, and reports no volume as absent. A
-directory without a note is looked up in /etc/fstab.
+directory without a note is looked up in /etc/fstab, in systemd's mount units, and among the host's earlier mount
+points (`seenmounts`).
 
 Any file system at the noted mount point counts, so a failed disk can be replaced by a blank one.
 """
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from node.podspec.environment import ConfigError
+from node.volumes import seenmounts
 from steersman._files import write_atomically
 from steersman_common import mountpoints
 
@@ -69,10 +71,16 @@ def problem(directory: Path, notes: Path) -> str:
             if mountpoints.is_mounted(point):
                 return ""
             remedy = f"delete the file {_note(directory, notes)} on the node"
-        else:
-            if has_entries or (point := mountpoints.unmounted_in_fstab(directory)) is None:
-                return ""
+        elif has_entries:
+            return ""
+        elif point := mountpoints.unmounted_in_fstab(directory):
             remedy = f"remove it from {mountpoints.FSTAB} on the node"
+        elif point := mountpoints.unmounted_in_units(directory):
+            remedy = "disable its systemd mount unit on the node"
+        elif point := seenmounts.unmounted(directory, notes):
+            remedy = f"remove its line from {notes / seenmounts.RECORD} on the node"
+        else:
+            return ""
     except OSError as error:
         return f"the directory {directory} cannot be read ({error.strerror or error}): repair or replace its disk"
     return (

@@ -15,7 +15,7 @@ import pytest
 from node.host import mounts
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import disks, erasure, health, staging
+from node.volumes import disks, erasure, health, seenmounts, staging
 from steersman_common import localvolumes as local
 from steersman_common import mountpoints
 from tests.integration.volumes.conftest import Disk
@@ -144,6 +144,32 @@ def test_a_disk_that_was_never_mounted_is_known_from_fstab(disk: Disk, monkeypat
     monkeypatch.setattr(mountpoints, "FSTAB", fstab)
     with pytest.raises(ConfigError, match=NOT_MOUNTED):
         disk.plugin.set_up(disk.use("16Mi", path=f"{disk.folder}/data disk/volumes/pvc-1"))
+
+
+def test_a_disk_that_was_never_mounted_is_known_from_its_unit(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    name = str(disk.folder / "data-disk").lstrip("/").replace("-", "\\x2d").replace("/", "-")
+    (enabled := disk.folder / "units/local-fs.target.wants").mkdir(parents=True)
+    (enabled / f"{name}.mount").touch()
+    monkeypatch.setattr(mountpoints, "UNITS", enabled.parent)
+    with pytest.raises(ConfigError, match="disable its systemd mount unit"):
+        disk.plugin.set_up(disk.use("16Mi", path=f"{disk.folder}/data-disk/volumes/pvc-1"))
+
+
+def test_a_disk_that_never_had_a_volume_is_missed_once_it_was_seen(disk: Disk) -> None:
+    (point := disk.folder / "data").mkdir()
+    mounts.mount_tmpfs(point, "size=1m")
+    seenmounts.record(disk.notes)
+    assert disks.problem(point / "volumes", disk.notes) == ""
+    mounts.unmount(point)
+    seenmounts.record(disk.notes)
+    with pytest.raises(ConfigError, match="remove its line from"):
+        disk.plugin.set_up(disk.use("16Mi", path=f"{point}/volumes/pvc-1"))
+
+
+def test_the_mounts_of_containers_and_volumes_are_not_recorded() -> None:
+    table = {"/mnt/a": "ext4", "/mnt/b": "overlay", "/mnt/a/pvc-1": "ext4", "/run/a": "tmpfs", "/pods/a": "tmpfs"}
+    fields = [f"1 1 0:1 / {point} rw shared:1 - {kind} x rw".split() for point, kind in table.items()]
+    assert seenmounts.disk_points(fields, [Path("/pods")]) == [Path("/mnt/a")]
 
 
 def test_a_static_volume_is_not_replaced_by_its_empty_mount_point(disk: Disk, host: RemovableDisk) -> None:
