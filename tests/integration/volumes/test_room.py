@@ -308,3 +308,14 @@ async def test_other_programs_learn_the_floor_only_of_a_disk_with_trash(host: Ho
 async def test_a_sandboxed_program_learns_the_floor_without_the_boot_id(host: Host) -> None:
     device, file_system, _ = disk_id(host.parent).split("-", 2)
     assert host.room.of_disk(f"{device}-{file_system}-")
+
+
+@pytest.mark.parametrize(("free_mib", "reason"), [(FLOOR_MIB + 1, ""), (FLOOR_MIB - 1, local.LOW_ON_SPACE)])
+async def test_a_volume_reports_that_it_may_not_last_in_the_trash(host: Host, free_mib: int, reason: str) -> None:
+    volume, send = host.volume(NAME, "directory"), Mock()
+    host.file_in(volume).write_text("rows")
+    host.leave_free(free_mib)
+    monitor = health.VolumeMonitor("n1", {}, host.notes, send, Mock(), in_thread, host.sleep, is_low=host.room.is_low)
+    await monitor.check(volume)
+    report = send.call_args.args[0].local_volume
+    assert (report.problem, report.reason) == ("", reason)

@@ -7,7 +7,7 @@ import pytest
 
 from steersman_cli.volumes import erasure, hints, moving, recovery, removal
 from steersman_common.lineage import Lineage
-from steersman_common.localvolumes import DATA_MISSING, LEFT_ON, PROBLEM
+from steersman_common.localvolumes import DATA_MISSING, FINALIZER, LEFT_ON, PROBLEM
 from steersman_common.trash import TrashedVolume
 from steersman_common.volumelisting import HOSTNAME, Disks, Listing, Presence, Volume, compare, from_trash, join
 
@@ -184,3 +184,20 @@ def test_what_may_be_the_trash_of_a_silent_node_is_not_deleted_as_an_orphan(node
     listing = join([], [from_trash(trashed)], nodes, {"n2": Disks([{"path": "/v/a", "uid": "uid-a"}])})
     with pytest.raises(recovery.VolumeError, match="trashed volume of n1") if refused else nullcontext():
         erasure.check_unused(listing, listing.volumes[0])
+
+
+@pytest.mark.parametrize(
+    ("node", "answers", "doubt"),
+    [
+        ("n1", {"n1": Disks([{"path": "/v/a"}])}, ""),
+        ("n1", {"n1": "off"}, "Unconfirmed"),
+        ("deleted", {}, "Unconfirmed"),
+    ],
+)
+def test_a_restore_is_offered_only_for_trash_that_its_node_has_found(node, answers, doubt):
+    trashed = TrashedVolume.from_dict(
+        {"metadata": {"finalizers": [FINALIZER]}, "spec": {"node": node, "volume": stored("a")}}
+    )
+    listing = join([], [from_trash(trashed)], NODES, answers)
+    assert hints.doubt_about(listing, listing.trash[0]) == doubt
+    assert ("steer volume restore" in " ".join(hints.for_listing(listing))) == (not doubt)
