@@ -54,6 +54,7 @@ CONTROLLERS: Final = (
     "network.endpointslicemirroring:EndpointSliceMirroringController",
     "storage.ephemeralvolumes:EphemeralVolumeController",
     "cleanup.eventexpiry:EventExpiryController",
+    "workloads.exitedpods:ExitedPodController",
     "cleanup.garbagecollector:GarbageCollector",
     "workloads.job:JobController",
     "network.loadbalancer:LoadBalancerController",

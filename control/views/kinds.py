@@ -77,6 +77,7 @@ class PodSpec(View, frozen=True):
 class Terminated(View, frozen=True):
     exit_code: int = 0
     finished_at: str | None = None
+    reason: str = ""
 
 
 class ContainerState(View, frozen=True):

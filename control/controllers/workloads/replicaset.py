@@ -8,6 +8,8 @@ k8s.io/kubernetes/pkg/controller/replicaset.
 Individual pods are examined only if some must be deleted, adopted or released. Otherwise, the number of pods in each
 state (`podcounts`) is enough, so reconciling takes the same time for any number of replicas.
 
+A pod whose container has exited for good is not replaced: see `steersman_common.exits`.
+
 If the API rejects new pods, for example because of a quota, the controller sets the ReplicaFailure condition. It then
 tries one pod at a time until a pod is accepted.
 """
@@ -45,6 +47,7 @@ from control.views.kinds import Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus
+from steersman_common import exits
 
 NAME = "replicaset-controller"
 
@@ -80,8 +83,9 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         states, active = count(pods), [pod for pod in pods if pod.active]
     if not rs.deleting:
         missing = rs.spec.replicas - _count_active(states)
-        if missing > 0:
-            _create_pods(view, missing, states, plan)
+        exited = exits.recorded(rs.metadata.annotations).keys() - {pod.name for pod in active}
+        if missing > len(exited):
+            _create_pods(view, missing - len(exited), states, plan)
         elif missing < 0:
             _delete_pods(view, active, -missing, plan)
     _update_status(view, states, now, plan)
@@ -175,7 +179,8 @@ class ReplicaSetController(Controller[NamespacedName, View]):
             return None
         states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
         surplus = _count_active(states) > rs.spec.replicas
-        if not (surplus or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
+        has_exits = exits.EXITED in rs.metadata.annotations
+        if not (surplus or has_exits or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
             return View(rs, failure=failure, states=states)
         # The number of pods per node is needed only to choose pods to delete.
         return View(rs, self._pods.of(rs), self._pods_by_node(rs) if surplus else {}, failure)

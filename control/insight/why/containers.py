@@ -22,6 +22,7 @@ from control.insight.why import (
     pulls,
     timeline,
 )
+from control.insight.why.exited import RUN_AGAIN
 from control.insight.why.explanation import (
     NOT_STARTED,
     Explanation,
@@ -41,6 +42,7 @@ from steersman.clock import parse_time
 from steersman.types import Event, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, FileKeySelector
 from steersman_common.annotations import JOB_FAILED
+from steersman_common.containeroptions import valid_options_of
 from steersman_common.devices import DEVICE_UNAVAILABLE
 from steersman_common.durations import human_duration
 from steersman_common.envfiles import env_file
@@ -123,6 +125,8 @@ class _Container:
                 return None
             if ended.exit_code == 0 and (self.is_init or self.pod.spec.restart_policy != "Always"):
                 return None
+            if self._stays_exited(ended):
+                return self.ended(ended, "has exited", Grade.WRONG if ended.exit_code else Grade.NOTE)
             first_exit = self.pod.spec.restart_policy == "Always" and not self.status.restart_count
             grade = Grade.WAITING if first_exit else Grade.WRONG
             return self.ended(ended, "has terminated" if self.pod.finished else "is restarting", grade)
@@ -303,6 +307,10 @@ class _Container:
         own_code = None if ended.exit_code in STOP_CODES else ended.exit_code
         return replace(self._own_exit(ended, message, log), exit_code=own_code)
 
+    def _stays_exited(self, ended: ContainerStateTerminated) -> bool:
+        """Whether Docker's restart policy, from the pod's container options, leaves the container terminated."""
+        return not valid_options_of(self.pod).restarts(ended.exit_code, ended.reason or "", self.status.restart_count)
+
     def _own_exit(self, ended: ContainerStateTerminated, message: str, log: LogReference) -> Explanation:
         """Explain a program that has ended by itself."""
         code, command = ended.exit_code, self._fields("command", "args", "image")
@@ -310,6 +318,10 @@ class _Container:
         observed = f"{self.title} " + (
             f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
         )
+        if code == 0 and self._stays_exited(ended):
+            return note(
+                "", f"{self.title} has finished with code 0, and its Compose restart policy leaves it exited", RUN_AGAIN
+            )
         if code == 0:
             text = "use a command that keeps running in the foreground, or a Job if it is meant to finish"
             program = "command" if self.container.command or self.container.args else "image's default command"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import controlled_by
-from control.insight.why import decisions, graph, placement, podnetwork, pods, refusals
+from control.insight.why import decisions, exited, graph, placement, podnetwork, pods, refusals
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -68,6 +68,10 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         yield absent.behind(state if ready < desired else "is stuck in a rollout")
     owners = _pod_owners(view, workload)
     workload_pods = [pod for pod in _pods(view, workload) if any(controlled_by(pod, owner) for owner in owners)]
+    if codes := exited.unreplaced(owners, workload_pods):
+        yield exited.explain(codes, state)
+        if ready + len(codes) >= desired:
+            return
     rejections = by_severity(filter(None, (refusal(view, each, state) for each in owners if each.spec.replicas)))
     refused = rejections[0] if rejections else None
     if refused is not None and ready < desired:
