@@ -19,6 +19,7 @@ HEALTHY: Final = "steersman.io/Healthy"  # pod condition, with a Health as its r
 HOST_GATEWAY: Final = "host-gateway"  # in `hosts`: the address of the pod's node
 TMPFS_OPTION: Final = r"(no)?(exec|suid|dev|atime)|r[ow]|(size|nr_inodes)=\d+[kKmMgG%]?|mode=[0-7]{1,5}|[ug]id=\d+"
 TUN_DEVICE: Final = "/dev/net/tun"
+IMAGE_INSPECTED: Final = "ImageInspected"  # the reason of a terminated container with `inspect_image`
 RECENT_SINCE: Final = "0.6.0"  # older agents ignore the options that `recent_keys` names
 
 NamespaceKind = Literal["network", "ipc", "pid"]
@@ -71,6 +72,8 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
         tun: the containers get TUN_DEVICE. Creating a tunnel with it needs NET_ADMIN.
         ulimits: soft and hard limits. The runtime lowers them to its own hard limits.
         pids_limit: how many processes and threads each container may have; 0: no limit.
+        inspect_image: the image is pulled, but nothing runs. The container terminates at once, and its message is a
+            JSON list of the image's VOLUME directories.
     """
 
     user: str = ""
@@ -87,6 +90,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     tun: bool = False
     ulimits: dict[Ulimit, tuple[_Limit, _Limit]] = {}
     pids_limit: Annotated[int, msgspec.Meta(ge=0, le=2**31)] = 0
+    inspect_image: bool = False
 
     def recent_keys(self) -> list[str]:
         """Return the Compose keys behind the options that only agents of version RECENT_SINCE and newer apply."""

@@ -19,6 +19,7 @@ when the runtime reports the exit.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Callable
 from contextlib import suppress
@@ -39,7 +40,7 @@ from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
-from steersman_common.containeroptions import NamespaceKind, valid_options_of
+from steersman_common.containeroptions import IMAGE_INSPECTED, NamespaceKind, valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.events import Annotations
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar
@@ -244,10 +245,13 @@ class ContainerWorker:
             self._set_waiting(reason, message, urgent=True)
             await self.pod.pause(backoff.setup_delay(self._failures))
 
-    async def _start(self) -> rt.Container:
-        """Start the instance `local.attempt`."""
+    async def _start(self) -> rt.Container | None:
+        """Start the instance `local.attempt`. Return None if the pod only asks about the image."""
         spec = self.spec
         image = await self._images.ensure(spec.image, spec.image_pull_policy)
+        if options_for(self.pod.pod, spec).inspect_image:
+            self._report_volumes(image)
+            return None
         await self._images.prepare_volumes()
         if self._host.devices is not None and asks_for_devices(self.pod.pod):
             await self.pod.unless_stopping(self._host.devices.prepare(self.pod, spec))
@@ -309,6 +313,15 @@ class ContainerWorker:
         self.event("Created", f"Created container: {spec.name}")
         self.event("Started", f"Started container {spec.name}")
         return container
+
+    def _report_volumes(self, image: rt.Image) -> None:
+        """Record an exit whose message lists the image's VOLUME directories."""
+        now = rfc3339(self._host.clock.now())
+        self.local.container_id = self._key().stem
+        report = Terminated(
+            0, IMAGE_INSPECTED, now, now, json.dumps(image.volumes), container_id=self.local.container_id
+        )
+        self._record_exit(report, 0.0)
 
     def _key(self) -> rt.ContainerKey:
         return key_of(self.pod.pod, self.spec.name, self.local.attempt)

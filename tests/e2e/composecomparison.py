@@ -52,6 +52,7 @@ def write_images(archive: Path) -> None:
     images = {
         "cases.test/app": build([files], command=("serve",)),
         "cases.test/checked": build([files], command=("serve",), healthcheck=healthcheck),
+        "cases.test/store": build([files], command=("serve",), volumes=("/srv/static", "/var/lib/store")),
         "cases.test/entrypoint": build([files], entrypoint=("echo", "entrypoint"), command=("echo", "command")),
     }
     with archive.open("wb") as out:

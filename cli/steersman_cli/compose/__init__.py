@@ -5,6 +5,7 @@
     _keytable.py    every key of the specification: implemented, harmless to ignore, or refused
     containers.py   a service's container
     storage.py      volumes, configs and secrets
+    _imagevolumes.py  the VOLUME directories of images, which `_inspection.py` reads
     scheduling.py   the Docker Swarm keys below `deploy`
     networking.py   names and published ports
     _isolation.py   networks that keep services and projects apart

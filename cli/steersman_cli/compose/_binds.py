@@ -18,6 +18,8 @@ BIND_SOURCE: Final = "compose.steersman.io/bind-source"  # annotation of a claim
 ANONYMOUS: Final = "compose.steersman.io/anonymous-volume"  # annotation of a claim: where its container mounts it
 # Annotation of an anonymous volume's claim: its service.
 ANONYMOUS_OF: Final = "compose.steersman.io/anonymous-volume-of"
+# Annotation of the claim of an image's VOLUME. After `down`, no container mounts it again.
+OF_IMAGE: Final = "compose.steersman.io/image-volume"
 DISPOSABLE: Final = "compose.steersman.io/disposable"  # annotation of an anonymous volume's claim that `down` deletes
 # Annotation of a Deployment whose bind mounts and anonymous volumes keep their data in claims. A Deployment without it
 # comes from an earlier version, which kept that data in the container.
@@ -71,12 +73,16 @@ def anonymous_claims(documents: Iterable[dict[str, Any]], service: str) -> set[s
     }
 
 
+def temporary_paths(workload: dict[str, Any]) -> list[str]:
+    """Return the mount paths at which a workload has a disk-backed emptyDir."""
+    pod = workload["spec"]["template"]["spec"]
+    on_disk = {volume["name"] for volume in pod.get("volumes", ()) if volume.get("emptyDir") == {}}
+    return [mount["mountPath"] for mount in pod["containers"][0].get("volumeMounts", ()) if mount["name"] in on_disk]
+
+
 def emptied_paths(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
     """Return the mount paths at which the workload `old` has a disk-backed emptyDir and `new` has a claim."""
-    pod = old["spec"]["template"]["spec"]
-    on_disk = {volume["name"] for volume in pod.get("volumes", ()) if volume.get("emptyDir") == {}}
-    paths = [mount["mountPath"] for mount in pod["containers"][0].get("volumeMounts", ()) if mount["name"] in on_disk]
-    return [path for path in paths if path in _claims_by_path(new)]
+    return [path for path in temporary_paths(old) if path in _claims_by_path(new)]
 
 
 def unsaved_paths(old: dict[str, Any], new: dict[str, Any], shared: Iterable[dict[str, Any]]) -> list[str]:

@@ -7,6 +7,7 @@ recorded nothing, so their claims are recognized by the project's label, or beca
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterable
 from typing import Final
 
@@ -52,8 +53,13 @@ class Claims:
             usable = [name for name in reversed(names) if name in self.existing and self._may_use(name)]
             usable.sort(key=lambda name: (name not in self._mounted, project_of(self.existing[name]) != self.project))
             free = [name for name in names if name not in self.existing]
-            self._chosen[volume] = self._recorded(volume) or [*usable, *free, names[-1]][0]
+            self._chosen[volume] = self._recorded(volume) or [*usable, *free, self._numbered(preferred)][0]
         return self._chosen[volume]
+
+    def _numbered(self, preferred: str) -> str:
+        """Return a free name for a volume whose usual names are all taken."""
+        names = (f"{preferred[:57].rstrip('-')}-{number}" for number in itertools.count(2))
+        return next(name for name in names if name not in self.existing and name not in self._chosen.values())
 
     def _recorded(self, volume: str) -> str:
         names = [name for name, claim in self.existing.items() if volume in volumes_of(claim)]

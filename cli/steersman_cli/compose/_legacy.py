@@ -11,24 +11,16 @@ data.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
-from steersman import streams
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman.errors import ApiError
-from steersman.types import Pod
-from steersman_cli.compose import _binds, _pods, networking
+from steersman_cli.compose import _binds, _pods, _unsaved, networking
 from steersman_cli.compose._states import Service
 from steersman_cli.compose.convert import IMAGE_DIGEST_ANNOTATION, Conversion
 from steersman_cli.compose.storage import object_name
 from steersman_common.changes import LAST_APPLIED
-
-# In /proc/self/mountinfo: a directory that the agent made for a VOLUME of the image, and its path in the container.
-_IMAGE_VOLUME: Final = re.compile(r"^\S+ \S+ \S+ \S*/volumes/\d+ (\S+)", re.MULTILINE)
-_UNKNOWN_VOLUMES: Final = "its image's VOLUME directories, if it has any,"
 
 
 def is_unchanged(old: Document, conversion: Conversion, name: str, service: Document) -> bool:
@@ -118,24 +110,8 @@ def _mounts(template: Document, shared: Sequence[Document]) -> dict[str, Any]:
 
 
 async def paths_at_risk(client: AsyncClient, old: Service, conversion: Conversion, name: str) -> list[str]:
-    """Return the paths whose data would be lost if the service's running containers were replaced."""
+    """Return the bind mounts and anonymous volumes whose data would be lost with the service's running containers."""
     new = conversion.services[name][-1]
     paths = _binds.unsaved_paths(old.workload, new, conversion.shared)
-    for pod in (container.pod for container in old.containers if container.state == "running"):
-        mounts = await _output(client, pod, "cat", "/proc/self/mountinfo")
-        if mounts is None:
-            paths.append(_UNKNOWN_VOLUMES)
-        image_volumes = [path.replace(r"\040", " ") for path in _IMAGE_VOLUME.findall(mounts or "")]
-        for path in (*_binds.emptied_paths(old.workload, new), *image_volumes):
-            if await _output(client, pod, "ls", "-A", path) != "":  # without `ls`, assume that it has files
-                paths.append(path)
-    return list(dict.fromkeys(paths))
-
-
-async def _output(client: AsyncClient, pod: Pod, *command: str) -> str | None:
-    """Return the output of a command in a pod, or None if the command fails."""
-    try:
-        result = await streams.run(client, pod.name, command, namespace=pod.namespace)
-    except ApiError:
-        return None
-    return None if result.code else result.stdout.decode(errors="replace")
+    emptied = _binds.emptied_paths(old.workload, new)
+    return list(dict.fromkeys((*paths, *await _unsaved.with_files(client, old, emptied))))

@@ -11,10 +11,12 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose import _binds, _states
-from steersman_cli.compose._claims import MANAGED_BY, Claims, is_implicit, project_of, volumes_of
+from steersman_cli.compose._claims import MANAGED_BY, VOLUME, Claims, is_implicit, project_of, volumes_of
+from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
+from steersman_common import exits
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.references import claim_names
 from steersman_common.shell import shell_command
@@ -90,6 +92,7 @@ class Remover:
 
     async def resume(self, service: Service, replicas: int | None = 1) -> None:
         """Undo `halt`. `replicas` is for a Deployment that was scaled to zero in another way."""
+        await self.forget_exits(service)
         before = service.workload["metadata"].get("annotations", {}).get(REPLICAS)
         specs: dict[str, Document] = {
             "deployments": {"replicas": int(before) if before else replicas},
@@ -97,6 +100,23 @@ class Remover:
             "daemonsets": {"template": {"spec": {"nodeSelector": None}}},
         }
         await self._client.patch(service.kind, service.name, {"spec": specs[service.kind]}, self._namespace)
+
+    async def rerun_exited(self, service: Service) -> bool:
+        """Replace the containers that have exited or cannot start. Return whether there were any."""
+        stuck = [container for container in service.current if container.state == "exited" or container.start_error]
+        await asyncio.gather(*(self.delete("pods", container.pod.name, wait=True) for container in stuck))
+        if stuck or service.exited:
+            await self.forget_exits(service)
+        return bool(stuck or service.exited)
+
+    async def forget_exits(self, service: Service) -> None:
+        """Let a Deployment replace the pods whose containers had exited. Delete those pods first."""
+        for replica_set in await _states.sets_with_exits(self._client, self._namespace, self._project):
+            if _states.service_of(replica_set) == _states.service_of(service.workload):
+                with ignoring("NotFound"):
+                    await self._client.patch(
+                        "replicasets", replica_set["metadata"]["name"], exits.patch({}), self._namespace
+                    )
 
     async def stop(
         self, names: Collection[str], project: Project | None, grace: int | None = None
@@ -140,6 +160,9 @@ class Remover:
         for container in await _states.containers(self._client, self._namespace, self._project):
             if whole and container.is_one_off:
                 await self.delete("pods", container.pod.name, wait=True)
+        if whole:  # an interrupted `up` may have left such a pod
+            for pod in (await self._client.list(Pod, self._namespace, labels=f"{INSPECTS}={self._project}")).items:
+                await self.delete("pods", pod.name, wait=True)
         remaining = list((await self.services()).values())
         released = claims_of(service.workload for service in removed)
         candidates = {name for name in known.existing if whole or name in released}
@@ -164,6 +187,8 @@ class Remover:
             annotations, is_own = claim["metadata"].get("annotations", {}), project_of(claim) == self._project
             # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
             deletable = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
+            if not deletable and is_own and _binds.OF_IMAGE in annotations:
+                await self._retire(claim)
             if not deletable or not (is_own or name in in_file):
                 continue
             if not is_own:
@@ -180,6 +205,17 @@ class Remover:
                 self._progress(f"persistentvolumeclaim/{name} removed")
                 deleted = True
         return deleted
+
+    async def _retire(self, claim: Document) -> None:
+        """Keep the claim of an image's VOLUME, but give the next container a new one, as Docker does."""
+        metadata = claim["metadata"]
+        name, path = metadata["name"], metadata["annotations"][_binds.ANONYMOUS]
+        annotations = {VOLUME: metadata["uid"], _binds.OF_IMAGE: None, _binds.ANONYMOUS_OF: None}
+        await self._client.patch(VOLUMES, name, {"metadata": {"annotations": annotations}}, self._namespace)
+        self._say(
+            f"the claim {name} keeps the data of {path}. As with Docker, the next `up` starts without it: to use it "
+            f"again, mount a volume with `external: true` and `name: {name}`"
+        )
 
     async def _other_use(self, claim: Document) -> str:
         """Say who else needs a claim, or return ""."""

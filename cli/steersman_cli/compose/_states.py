@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from steersman.client import AsyncClient
@@ -13,7 +13,9 @@ from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
+from steersman_common import exits
 from steersman_common.containeroptions import HEALTHY, valid_options_of
+from steersman_common.notfound import ignoring
 from steersman_common.shell import shell_command
 
 POLL_S: Final = 0.2
@@ -128,10 +130,15 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """A service's workload, and the containers of all its versions."""
+    """A service's workload, and the containers of all its versions.
+
+    Attributes:
+        exited: the exit codes of containers that have exited for good, by pod. Some of the pods may be gone.
+    """
 
     workload: Document
     containers: tuple[Container, ...]
+    exited: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def kind(self) -> str:
@@ -198,15 +205,34 @@ async def services(client: AsyncClient, namespace: str, project: str) -> dict[st
     """The services of a project that exist in the cluster, by name."""
     lists = await asyncio.gather(*(client.list(kind, namespace, labels=f"{PROJECT}={project}") for kind in WORKLOADS))
     existing = await containers(client, namespace, project)
+    sets = await sets_with_exits(client, namespace, project)
     return {
         name: Service(
             workload,
             tuple(container for container in existing if container.service == name and not container.is_one_off),
+            _exited(workload, sets),
         )
         for listed in lists
         for workload in listed.items
         if (name := service_of(workload))
     }
+
+
+async def sets_with_exits(client: AsyncClient, namespace: str, project: str) -> list[Document]:
+    """The project's ReplicaSets that do not replace some pods, because their containers have exited."""
+    with ignoring("Forbidden"):
+        sets = (await client.list("replicasets", namespace, labels=f"{PROJECT}={project}")).items
+        return [each for each in sets if exits.EXITED in each["metadata"].get("annotations", {})]
+    return []
+
+
+def _exited(workload: Document, sets: Sequence[Document]) -> dict[str, int]:
+    owners = [workload] if workload["kind"] == "Job" else sets
+    codes: dict[str, int] = {}
+    for owner in owners:
+        if service_of(owner) == service_of(workload):
+            codes |= exits.recorded(owner["metadata"].get("annotations", {}))
+    return codes
 
 
 def not_stopped(existing: dict[str, Service]) -> set[str]:

@@ -14,7 +14,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -64,6 +64,7 @@ class Conversion:
     findings: the keys of `left_out` and `changed`, with those that are unsafe marked.
     definitions: by service, the keys that were converted.
     strict: see `convert`.
+    image_volumes: see `convert`.
     """
 
     namespace: str
@@ -77,6 +78,7 @@ class Conversion:
     findings: tuple[Finding, ...] = ()
     definitions: dict[str, Document] = field(default_factory=dict)
     strict: bool = False
+    image_volumes: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def documents(self) -> list[Document]:
@@ -94,6 +96,7 @@ def convert(
     known: _claims.Claims | None = None,
     strict: bool = False,
     allowed_sysctls: Collection[str] = (),
+    image_volumes: Mapping[str, Sequence[str]] | None = None,
 ) -> Conversion:
     """Convert a project to Kubernetes objects. Nothing is changed on this machine.
 
@@ -106,6 +109,7 @@ def convert(
         known: decides which claim each volume gets. By default, each is named after its key.
         strict: add the confinement that Docker implies, such as a seccomp profile and isolation from other projects.
         allowed_sysctls: the unsafe sysctls that the nodes allow.
+        image_volumes: the VOLUME directories of the images, by service. They become anonymous volumes.
 
     Raises:
         OSError: the file of a config or secret cannot be read.
@@ -121,7 +125,14 @@ def convert(
     directory = project.files[0].absolute().parent if project.files else None
     known = known or _claims.Claims(project.name)
     storage = Storage(
-        project.document, labelled, local=local, directory=directory, existing=claims, known=known, strict=strict
+        project.document,
+        labelled,
+        local=local,
+        directory=directory,
+        existing=claims,
+        known=known,
+        strict=strict,
+        image_volumes=image_volumes,
     )
     storage.claims()
     storage.files()
@@ -160,6 +171,7 @@ def convert(
         findings,
         project.services,
         strict,
+        dict(image_volumes or {}),
     )
 
 

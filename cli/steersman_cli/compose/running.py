@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,13 +14,25 @@ from steersman.deprecation import renamed_names
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Job, Pod  # noqa: F401 - released names of this module
-from steersman_cli.compose import _binds, _claims, _legacy, _removal, _sharing, _states, networking
-from steersman_cli.compose._claims import MANAGED_BY
-from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES
+from steersman_cli.compose import (
+    _binds,
+    _claims,
+    _imagevolumes,
+    _legacy,
+    _namespace,
+    _removal,
+    _replacements,
+    _sharing,
+    _states,
+    _unsaved,
+    networking,
+)
+from steersman_cli.compose._claims import MANAGED_BY  # noqa: F401 - a released name here
+from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES  # noqa: F401 - a released name here
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
-from steersman_common import newdefaults, savedobjects, shell
+from steersman_common import exits, newdefaults, notfound, savedobjects, shell
 from steersman_common.annotations import DNS_GROUP
 
 Say = Callable[[str], None]
@@ -96,6 +108,8 @@ class ProjectRunner:
                 conversion, project, name, existing[name], options if name in named else dependency_options
             )
         }
+        started = [name for name in order if not (options.only_dependencies and name in named)]
+        await self._check_unsaved(conversion, project, started, named, existing, options)
         if not options.no_recreate:
             for name in legacy:
                 if name not in retained and _legacy.loses_restarts(existing[name].workload, project.services[name]):
@@ -106,7 +120,7 @@ class ProjectRunner:
         await self._check_owners(
             [*conversion.shared, *(item for name in order for item in conversion.services[name])], existing
         )
-        await self._ensure_namespace()
+        await _namespace.ensure(self._client, self._namespace, self._project)
         await self._release_external_claims(project)
         await self._join_shared_networks(project)
         await self._handle_orphans(existing.keys() - project.all_services.keys(), remove=options.remove_orphans)
@@ -144,6 +158,24 @@ class ProjectRunner:
                 existing = await self._remover.services()
             if options.wait:
                 await self._wait({name: _COMPLETED if _is_awaited(project, name) else _HEALTHY for name in order})
+
+    async def _check_unsaved(
+        self,
+        conversion: Conversion,
+        project: Project,
+        order: Sequence[str],
+        named: Sequence[str],
+        existing: dict[str, _states.Service],
+        options: UpOptions,
+    ) -> None:
+        """Raises StartError if a container would be replaced that has the only copy of the files in a VOLUME."""
+        renewed = set(named) if options.renew_anonymous_volumes else set()  # the user gives up their files
+        forced = named if options.force_recreate else renewed
+        names = _replacements.replaced(
+            conversion, project, order, existing, forced=forced, no_recreate=options.no_recreate
+        )
+        if risks := await _unsaved.at_risk(self._client, {name: existing[name] for name in names - renewed}):
+            raise _refusal(risks)
 
     async def _check_owners(self, documents: Sequence[Document], existing: dict[str, _states.Service]) -> None:
         """Raises StartError if applying the documents would overwrite an object of another project.
@@ -193,13 +225,7 @@ class ProjectRunner:
         ):
             return True
         if paths := await _legacy.paths_at_risk(self._client, old, conversion, name):
-            raise StartError(
-                f"service {name} keeps {', '.join(paths)} inside its container, which an earlier version of steer "
-                "started. Replacing the container would lose this data, so nothing was changed. Save the data (a dump "
-                f"through `steer compose exec`, or `steer compose cp`), then run "
-                f"`{shell.shell_command('steer compose stop {}', name)}` and "
-                "`steer compose up`. To start only the other services, use `up --no-recreate`"
-            )
+            raise _refusal({name: paths})
         return False
 
     async def _update_legacy(self, conversion: Conversion, name: str, old: _states.Service, *, update: bool) -> None:
@@ -252,7 +278,7 @@ class ProjectRunner:
         *others, workload = conversion.services[name]
         keep = options.no_recreate
         if keep and old is not None and old.kind != "jobs":
-            await self._replace_exited(old)
+            await self._remover.rerun_exited(old)
             await self._resume(old, workload["spec"].get("replicas"), keep=True)
             if not options.quiet:
                 self._say(f"service/{name} started")
@@ -268,15 +294,21 @@ class ProjectRunner:
                 or not runs
                 or old.workload["spec"]["parallelism"] != workload["spec"].get("parallelism")
             )
+        if old is not None and changed and not keep:
+            await self._report_dropped_volumes(name, old, workload)
         if old is not None and (old.workload["kind"] != workload["kind"] or (old.kind == "jobs" and changed)):
             await self._remover.delete(old.kind, old.name, wait=True)
             old, changed = None, True
         if old is not None and force:
             await self._remover.halt(old)
+            await self._remover.forget_exits(old)
         elif old is not None and not changed:
-            changed = await self._replace_exited(old)
+            changed = await self._remover.rerun_exited(old)
         await self._remover.prune([name], others)
         recorded = {_states.FILES: ",".join(str(file.absolute()) for file in project.files)}
+        recorded[exits.KEEP_EXITED] = "true"
+        if name in conversion.image_volumes:
+            recorded[_imagevolumes.RECORD] = _imagevolumes.record(conversion.image_volumes[name])
         if conversion.strict:
             recorded[newdefaults.STRICT_COMPOSE] = "true"
         metadata = workload["metadata"] | {"annotations": workload["metadata"].get("annotations", {}) | recorded}
@@ -291,11 +323,15 @@ class ProjectRunner:
             self._say(f"service/{name} {outcome}")
         return fresh
 
-    async def _replace_exited(self, service: _states.Service) -> bool:
-        """Delete the pods whose containers have exited or cannot start, so that the workload tries again."""
-        stuck = [container for container in service.current if container.state == "exited" or container.start_error]
-        await asyncio.gather(*(self._remover.delete("pods", container.pod.name, wait=True) for container in stuck))
-        return bool(stuck)
+    async def _report_dropped_volumes(self, name: str, old: _states.Service, new: Document) -> None:
+        """Say where the data of an anonymous volume stays if the new container no longer mounts it."""
+        for claim in sorted(_removal.claims_of([old.workload]) - _removal.claims_of([new])):
+            document = await notfound.or_none(self._client.get(VOLUMES, claim, self._namespace))
+            if document and (path := document["metadata"].get("annotations", {}).get(_binds.ANONYMOUS)):
+                self._say(
+                    f"Warning: service {name} no longer mounts its anonymous volume at {path}. "
+                    f"The data stays in the claim {claim}"
+                )
 
     async def _resume(self, service: _states.Service, replicas: int | None, *, keep: bool) -> None:
         """Undo `stop`. With `keep`, a Deployment gets back the replicas that it had, and otherwise the file's."""
@@ -341,25 +377,9 @@ class ProjectRunner:
         ]
         if others := sorted(set(users) - set(names)):
             raise StartError(f"cannot renew anonymous volumes that other services use: also name {', '.join(others)}")
-        await self._remover.remove(users, None)
+        await self._remover.remove(names, None)  # as with Docker, renewing implies new containers
         for claim in claims:
             await self._remover.delete(VOLUMES, claim, wait=True)
-
-    async def _ensure_namespace(self) -> None:
-        """Create the namespace. If it is still terminating after `down`, wait until it is gone."""
-        metadata = {"name": self._namespace, "labels": {MANAGED_BY: MANAGER_NAME, PROJECT: self._project}}
-        while True:
-            try:
-                await self._client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
-            except ApiError as error:
-                if error.reason == "Forbidden":  # a user with a role in an existing namespace can still use it
-                    await self._client.get("namespaces", self._namespace)
-                elif error.reason != "AlreadyExists":
-                    raise
-                elif await self._is_terminating():
-                    await asyncio.sleep(POLL_S)
-                    continue
-            return
 
     async def _join_shared_networks(self, project: Project) -> None:
         """Add the namespace to the DNS groups of the project's shared networks."""
@@ -383,10 +403,6 @@ class ProjectRunner:
                 "Warning: you may not change which projects share their names with this one. Use SERVICE.PROJECT, or ask "
                 f"an administrator to run `{shell.shell_command('steer label namespace {} {}', self._namespace, arguments)}`"
             )
-
-    async def _is_terminating(self) -> bool:
-        namespaces = (await self._client.list("namespaces", fields=f"metadata.name={self._namespace}")).items
-        return all("deletionTimestamp" in namespace["metadata"] for namespace in namespaces)
 
     async def _apply(self, documents: Iterable[Document]) -> None:
         await self._client.apply(list(documents), namespace=self._namespace, check=True)
@@ -446,6 +462,12 @@ class ProjectRunner:
     async def down(self, *, volumes: bool) -> bool:
         """Remove the whole project, with its data if requested; return whether there was anything."""
         return await self._remover.down(await self._remover.services(), None, volumes=volumes, whole=True, grace=None)
+
+
+def _refusal(risks: Mapping[str, Sequence[str]]) -> StartError:
+    return StartError(
+        f"{_unsaved.refusal(risks, 'Replacing')}. To start only the other services, use `up --no-recreate`"
+    )
 
 
 def _is_awaited(project: Project, name: str) -> bool:

@@ -7,14 +7,14 @@ import os
 import posixpath
 import re
 import stat
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
 from steersman.deprecation import renamed_names
 from steersman.document import Document
-from steersman_cli.compose import _binds, _claims, _drivers, _privileges
+from steersman_cli.compose import _binds, _claims, _drivers, _imagevolumes, _privileges
 from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
@@ -61,6 +61,7 @@ class Storage:
         existing: the claims that the namespace already has.
         known: decides which claim each volume gets.
         strict: also protect the files of bind mounts in the ways that no key asks for.
+        image_volumes: the VOLUME directories of the images, by service.
     """
 
     def __init__(
@@ -73,7 +74,9 @@ class Storage:
         existing: Collection[str] = (),
         known: _claims.Claims | None = None,
         strict: bool = False,
+        image_volumes: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
+        self._image_volumes = image_volumes or {}
         self._strict = strict
         self._known = known or _claims.Claims(project.get("name", ""))
         self._directory = directory or Path.cwd()
@@ -185,8 +188,12 @@ class Storage:
                 self._file(pod, section, reference, notes)
         return pod
 
-    def _mounts(self, name: str, service: Document) -> Iterator[tuple[str, Document]]:
-        """The mounts of `volumes_from` and `volumes`, each with the service that declares it."""
+    def _mounts(self, name: str, service: Document) -> list[tuple[str, Document]]:
+        """The mounts of `volumes_from`, `volumes` and the image, each with the service that declares it."""
+        mounts = list(self._mounts_in_file(name, service))
+        return _imagevolumes.with_image_volumes(mounts, name, service, self._image_volumes.get(name, ()))
+
+    def _mounts_in_file(self, name: str, service: Document) -> Iterator[tuple[str, Document]]:
         for entry in service.get("volumes_from") or ():
             other, _, mode = entry.partition(":")
             for owner, mount in self._mounts(other, self._project["services"].get(other, {})):
@@ -213,6 +220,7 @@ class Storage:
         target, settings = mount["target"], mount.get("volume") or {}
         options = {"readOnly": mount.get("read_only"), "subPath": settings.get("subpath")}
         service = self._project["services"][owner]
+        is_of_image = _imagevolumes.FROM_IMAGE in mount
         if not settings.get("nocopy"):
             pod.fill.append(target)
         if source := mount.get("source"):
@@ -220,15 +228,19 @@ class Storage:
             pod.add(object_name(f"volume-{source}"), {"persistentVolumeClaim": {"claimName": claim}}, target, **options)
         elif _is_global(service) or replicas(service) > 1:
             pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)
+            subject = "the image's VOLUME" if is_of_image else "the anonymous volume"
+            remedy = ". Mount a named volume there to keep the data, or a tmpfs if it is not needed" * is_of_image
             notes.change(
-                f"with several replicas, the anonymous volume {target} is emptied when its pod is replaced",
-                "volumes",
+                f"with several replicas, {subject} {target} is emptied when its pod is replaced{remedy}",
+                "image" if is_of_image else "volumes",
                 unsafe=_binds.is_data_path(target),
             )
         else:  # Docker hands an anonymous volume on to the container that replaces the old one
             name = _unique_name(owner, target)
             disposable = {} if _binds.is_data_path(target) else {_binds.DISPOSABLE: "true"}
             annotations = {_binds.ANONYMOUS: target, _binds.ANONYMOUS_OF: owner} | disposable
+            if is_of_image:
+                annotations[_binds.OF_IMAGE] = "true"
             claim = self._claim(self._known.volume_name(name), name, annotations)
             pod.add(f"volume-{number}", {"persistentVolumeClaim": {"claimName": claim}}, target, **options)
 
@@ -289,9 +301,7 @@ class Storage:
     def _file(self, pod: PodStorage, section: str, reference: Document, notes: Notes) -> None:
         key = reference["source"]
         name = _external_name((self._project.get(section) or {}).get(key) or {}) or object_name(key)
-        target = reference.get("target") or key
-        if not target.startswith("/"):
-            target = f"/run/secrets/{target}" if section == "secrets" else f"/{target}"
+        target = _imagevolumes.file_target(section, reference)
         permissions = int(str(reference["mode"]), 8) if reference.get("mode") else None
         if any(str(reference.get(key) or 0) != "0" for key in ("uid", "gid")):
             is_private = permissions is not None and not permissions & stat.S_IROTH

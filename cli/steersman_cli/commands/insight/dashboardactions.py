@@ -27,6 +27,7 @@ from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
 from steersman_cli.commands.workloads.rollout import restart_workload
 from steersman_cli.commands.workloads.rollout_history import roll_back
+from steersman_cli.compose import _unsaved
 from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
@@ -94,6 +95,8 @@ class Compose(_Action, frozen=True, tag="compose"):
         remover = Remover(client, self.project, self.namespace, messages.append, quiet=True)
         if not (services := await remover.services()):
             raise click.ClickException(f"project {self.project} has no services in namespace {self.namespace}")
+        if self.verb in ("stop", "restart") and (risks := await _unsaved.at_risk(client, services)):
+            raise click.ClickException(_unsaved.refusal(risks, "Stopping"))
         try:
             async with asyncio.timeout(COMPOSE_TIMEOUT_S):
                 if self.verb == "down":
@@ -108,6 +111,8 @@ class Compose(_Action, frozen=True, tag="compose"):
             for name, service in (await remover.services()).items():
                 if service.is_stopped:
                     await remover.resume(service)
+                elif service.kind == "deployments":
+                    await remover.rerun_exited(service)
                 elif service.kind == "jobs" and all(container.pod.finished for container in service.containers):
                     messages.append(
                         f"service {name} has exited: run it again with `{shell_command('steer compose start {}', name)}`"

@@ -90,3 +90,12 @@ async def test_the_loss_of_an_images_volume_is_announced_to_those_who_expect_doc
     await node.start(pod(metadata=annotated(tmpfs={"/run": []})))
     (message,) = node.messages("ImageVolumeNotKept")
     assert "keeps data in /data." in message
+
+
+async def test_a_pod_that_inspects_an_image_reports_its_volumes_and_runs_nothing(node, pod):
+    for name, image in node.runtime.registry.items():
+        node.runtime.registry[name] = replace(image, volumes=("/data", "/run"))
+    worker = await node.start(pod(metadata=annotated(inspectImage=True), restartPolicy="Never"))
+    ended = main(worker)["state"]["terminated"]
+    assert (ended["reason"], json.loads(ended["message"])) == ("ImageInspected", ["/data", "/run"])
+    assert not node.runtime.specs

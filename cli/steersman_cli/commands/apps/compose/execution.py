@@ -19,6 +19,7 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, index_option
 from steersman_cli.compose import _oneoff, _transfer
@@ -150,9 +151,10 @@ def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **fla
     terminal = _uses_terminal(flags) and not flags["detach"]
     overrides = _overrides(invocation.project.services[service], command, flags) | {"tty": terminal}
     project = _oneoff.with_overrides(invocation.project, service, overrides)
-    conversion, local = invocation.converted(project, selected), invocation.is_local
-    if build_services(invocation, selected, rebuild=flags["build"]):
-        conversion = invocation.converted(project, ())
+    invocation.converted(project, selected)  # refuses the file before any build
+    build_services(invocation, selected, rebuild=flags["build"])
+    conversion = imagevolumes.converted(invocation, project, selected, one_off=service)
+    local = invocation.is_local
     options = UpOptions(
         wait=False, no_deps=flags["no_deps"], remove_orphans=flags["remove_orphans"], only_dependencies=True
     )

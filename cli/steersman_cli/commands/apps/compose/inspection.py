@@ -22,6 +22,7 @@ from steersman_cli.framework.output import (
     print_line,
     print_outcome,
     print_rows,
+    print_warnings,
 )
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.notfound import ignoring
@@ -106,6 +107,10 @@ def ps(
 
     async def work(client: AsyncClient) -> tuple[list[dict[str, str]], list[PublishedPort]]:
         containers = await invocation.containers(client)
+        existing = await invocation.remover(client).services()
+        exited = {pod: (name, code) for name, service in existing.items() for pod, code in service.exited.items()}
+        containers = [each for each in containers if not (each.pod.deleting and each.pod.name in exited)]
+        present = {container.pod.name for container in containers}
         rows = [
             {
                 "name": container.pod.name,
@@ -119,8 +124,13 @@ def ps(
         ]
         rows += [
             {"name": "-", "service": name, "status": "exited (stopped)", "node": "-", "state": "exited"}
-            for name, service in (await invocation.remover(client).services()).items()
-            if service.is_stopped and not service.containers
+            for name, service in existing.items()
+            if service.is_stopped and not service.containers and not service.exited
+        ]
+        rows += [
+            {"name": "-", "service": name, "status": f"exited ({code})", "node": "-", "state": "exited"}
+            for pod, (name, code) in exited.items()
+            if pod not in present
         ]
         return rows, await published_ports(invocation, client)
 
@@ -271,6 +281,7 @@ def convert(invocation: Invocation, target: str | None, output: str) -> None:
     namespace = invocation.session.namespace or object_name(project.name)
     conversion = converted(project, local=local, namespace=namespace, strict=True)
     findings.warn(project, conversion.findings)
+    print_warnings(["the images were not read: mount a volume at each VOLUME whose data must outlive its container"])
     documents = conversion.documents
     if output in DATA_FORMATS:
         print_data(output, {"apiVersion": "v1", "kind": "List", "items": documents})

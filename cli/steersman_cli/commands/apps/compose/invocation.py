@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -117,7 +117,14 @@ class Invocation:
             return self.run(lambda client: _cluster.allowed_sysctls(client, self.cluster, unsafe))
         return set()
 
-    def converted(self, project: Project, services: Sequence[str], *, watching: bool = False) -> Conversion:
+    def converted(
+        self,
+        project: Project,
+        services: Sequence[str],
+        *,
+        watching: bool = False,
+        image_volumes: Mapping[str, Sequence[str]] | None = None,
+    ) -> Conversion:
         """Convert a project for the cluster's current state, and report where `services` will differ from Docker.
 
         Raises click.ClickException if that is unsafe. The keys below `develop` count only while `watching`.
@@ -131,6 +138,7 @@ class Invocation:
             known=self.run(lambda client: self.remover(client).claims()),
             strict=self.is_strict,
             allowed_sysctls=self._allowed_sysctls,
+            image_volumes=image_volumes,
         )
         outdated = self.run(lambda client: _cluster.ignored_by_agents(client, conversion)) if services else []
         found = findings.concerning(project, (*conversion.findings, *outdated), services)

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.commands.apps.compose import watch
+from steersman_cli.commands.apps.compose import imagevolumes, watch
 from steersman_cli.commands.apps.compose.images import build_services, pull_services
 from steersman_cli.commands.apps.compose.inspection import published_ports
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
@@ -101,12 +101,18 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
     if flags["pull"] in ("missing", "never"):
         for name in selected:
             invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
-    conversion = invocation.converted(invocation.project, selected, watching=flags["watch"])
-    images = pull_services(invocation, selected) if flags["pull"] == "always" else []
+    invocation.converted(invocation.project, selected, watching=flags["watch"])  # refuses the file before any build
+    if flags["pull"] == "always":
+        pull_services(invocation, selected)
     if not flags["no_build"]:
-        images += build_services(invocation, selected, rebuild=flags["build"])
-    if images:  # their digests are part of the pods
-        conversion = invocation.converted(invocation.project, ())
+        build_services(invocation, selected, rebuild=flags["build"])
+    conversion = imagevolumes.converted(
+        invocation,
+        invocation.project,
+        _created(invocation, selected) if flags["no_recreate"] else selected,
+        forced=named if flags["force_recreate"] or flags["renew_anon_volumes"] else (),
+        timeout_s=flags["wait_timeout"],
+    )
     options = UpOptions(
         wait=flags["wait"],
         no_deps=flags["no_deps"],
@@ -124,6 +130,12 @@ def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> in
         say("\nStopping the services. Use `up --detach` to leave them running.")
         invocation.run(lambda client: stop_services(invocation, client, named))
         return 130
+
+
+def _created(invocation: Invocation, services: Sequence[str]) -> list[str]:
+    """Return the services that `start` creates from the file. The others keep their configuration."""
+    existing = invocation.run(lambda client: invocation.remover(client).services())
+    return [name for name in services if name not in existing or existing[name].kind == "jobs"]
 
 
 def _scale(invocation: Invocation, requests: Sequence[str]) -> None:
@@ -236,12 +248,11 @@ def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_ti
     """
     named = invocation.select(services)
     selected = invocation.project.with_dependencies(named)
-    existing = invocation.run(lambda client: invocation.remover(client).services())
-    # These services are created from the file. The others keep their configuration.
-    created = [name for name in selected if name not in existing or existing[name].kind == "jobs"]
-    conversion, options = invocation.converted(invocation.project, created), UpOptions(wait=wait, no_recreate=True)
-    if build_services(invocation, selected, rebuild=False):
-        conversion = invocation.converted(invocation.project, ())
+    created = _created(invocation, selected)
+    invocation.converted(invocation.project, created)  # refuses the file before any build
+    build_services(invocation, selected, rebuild=False)
+    conversion = imagevolumes.converted(invocation, invocation.project, created, timeout_s=wait_timeout)
+    options = UpOptions(wait=wait, no_recreate=True)
     invocation.run(lambda client: _start(invocation, client, conversion, options, wait_timeout))
 
 
@@ -272,7 +283,8 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
     if problem := missing_owner(project, selected & existing.keys(), not_stopped(existing)):
         raise click.ClickException(problem)
     jobs = [name for name in selected if name in existing and existing[name].kind == "jobs"]  # created from the file
-    conversion = invocation.converted(project, jobs)
+    invocation.converted(project, jobs)
+    conversion = imagevolumes.converted(invocation, project, jobs, forced=jobs)
 
     async def work(client: AsyncClient) -> list[str]:
         stopped = await stop_services(invocation, client, selected, timeout)

@@ -8,6 +8,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.compose import _binds, _unsaved
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import WHOLE_SECONDS
 
@@ -20,9 +21,19 @@ timeout_option = click.option(
 
 
 async def stop_services(
-    invocation: Invocation, client: AsyncClient, names: Collection[str], timeout: int | None = None
+    invocation: Invocation,
+    client: AsyncClient,
+    names: Collection[str],
+    timeout: int | None = None,
+    *,
+    discard_data: bool = False,
 ) -> list[str]:
-    """Stop services, and warn that their logs and container files are deleted. Return the services that exist."""
+    """Stop services, and warn that their logs and container files are deleted. Return the services that exist.
+
+    Raises click.ClickException if a container has the only copy of the files in a VOLUME, unless `discard_data`.
+    """
+    if not discard_data and (risks := await _at_risk(invocation, client, names)):
+        raise click.ClickException(_unsaved.refusal(risks, "Stopping"))
     stopped = await invocation.remover(client).stop(names, invocation.project, timeout)
     if deleted := [
         name
@@ -34,14 +45,27 @@ async def stop_services(
                 f"{', '.join(deleted)}: unlike with Docker, stopping deleted the logs and all files outside mounted volumes"
             ]
         )
+    for name in deleted:
+        if paths := _binds.temporary_paths(stopped[name].workload):
+            print_warnings([f"{name}: stopping emptied the anonymous volumes of its replicas: {', '.join(paths)}"])
     return sorted(stopped)
+
+
+async def _at_risk(invocation: Invocation, client: AsyncClient, names: Collection[str]) -> dict[str, list[str]]:
+    existing = await invocation.remover(client).services()
+    return await _unsaved.at_risk(client, {name: service for name, service in existing.items() if name in names})
 
 
 @click.command()
 @click.argument("services", nargs=-1)
 @timeout_option
+@click.option(
+    "--discard-data",
+    is_flag=True,
+    help="Also stop containers that have no volume for their image's VOLUME, and lose the files there.",
+)
 @click.pass_obj
-def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None) -> None:
+def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None, discard_data: bool) -> None:
     """Stop services without removing them.
 
     Unlike with Docker, the logs and the files outside volumes are lost.
@@ -51,7 +75,9 @@ def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None)
       steer compose stop web
     """
     selected = invocation.select(services)
-    for name in invocation.run(lambda client: stop_services(invocation, client, selected, timeout)):
+    for name in invocation.run(
+        lambda client: stop_services(invocation, client, selected, timeout, discard_data=discard_data)
+    ):
         print_line(f"service/{name} stopped")
 
 
@@ -85,6 +111,9 @@ def down(
                 "add --profile '*' for other profiles, and --remove-orphans for services that are no longer in the file"
             )
             print_warnings([f"{', '.join(remaining)} not removed: {hint}"])
+        if not volumes:
+            for name, paths in (await _at_risk(invocation, client, names)).items():
+                print_warnings([f"service {name} has no volume for {', '.join(paths)}, so these files are deleted"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
 
     if not invocation.run(work):

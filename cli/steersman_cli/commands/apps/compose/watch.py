@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -13,9 +13,10 @@ import click
 from steersman import streams
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman_cli.commands.apps.compose import imagevolumes
 from steersman_cli.commands.apps.compose.images import build_services
 from steersman_cli.commands.apps.compose.invocation import Invocation, allow_unsupported_option, say
-from steersman_cli.compose import _transfer
+from steersman_cli.compose import _imagevolumes, _transfer
 from steersman_cli.compose._watching import Rule
 from steersman_cli.compose.containers import command_in
 from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
@@ -50,7 +51,7 @@ class Watcher:
 
     def _rebuilds(self, rule: Rule) -> bool:
         mounts = self._invocation.project.services[rule.service].get("volumes") or ()
-        in_volume = any(f"{rule.entry.get('target')}/".startswith(f"{mount['target']}/") for mount in mounts)
+        in_volume = _is_below(rule, (mount["target"] for mount in mounts))
         return rule.action == "rebuild" or (rule.action == "sync+restart" and not in_volume)
 
     async def run(self, client: AsyncClient) -> None:
@@ -76,7 +77,12 @@ class Watcher:
         elif rule.action.startswith("sync"):
             await self._sync(client, rule, written, deleted)
         if rebuilds or rule.action.endswith("restart"):
-            conversion = await asyncio.to_thread(invocation.converted, invocation.project, ())
+            conversion = await asyncio.to_thread(
+                imagevolumes.converted, invocation, invocation.project, [rule.service], forced=[rule.service]
+            )
+            volumes = map(_imagevolumes.normal, conversion.image_volumes.get(rule.service, ()))
+            if rebuilds and rule.action == "sync+restart" and _is_below(rule, volumes):
+                await self._sync(client, rule, written, deleted)  # the volume hides the new image's files
             options = UpOptions(wait=False, no_deps=True, force_recreate=True)
             await invocation.runner(client).up(conversion, invocation.project, [rule.service], START_TIMEOUT_S, options)
             if not rebuilds:
@@ -106,6 +112,11 @@ class Watcher:
                     raise click.ClickException(f"the command exited with code {result.code}")
 
 
+def _is_below(rule: Rule, directories: Iterable[str]) -> bool:
+    """Whether a rule's target is in one of these directories."""
+    return any(f"{rule.entry.get('target')}/".startswith(f"{directory}/") for directory in directories)
+
+
 @click.command()
 @click.argument("services", nargs=-1)
 @click.option("--no-up", is_flag=True, help="Do not build and start the services first.")
@@ -127,7 +138,7 @@ def watch(invocation: Invocation, services: tuple[str, ...], no_up: bool, output
     invocation.converted(project, selected, watching=True)  # refuses the file before anything is built
     if not no_up:
         build_services(invocation, selected, rebuild=True)
-        conversion, options = invocation.converted(project, ()), UpOptions(wait=False)
+        conversion, options = imagevolumes.converted(invocation, project, selected), UpOptions(wait=False)
         invocation.run(
             lambda client: invocation.runner(client).up(conversion, project, named, START_TIMEOUT_S, options)
         )

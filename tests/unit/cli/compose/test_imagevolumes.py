@@ -1,0 +1,110 @@
+"""The VOLUME directories of images as anonymous volumes."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from steersman.types import Pod
+from steersman_cli.compose import _claims, _inspection, _replacements, _states
+from steersman_cli.compose.convert import convert
+from steersman_cli.compose.project import Project
+from tests.unit.cli.compose.conftest import options_of, template_of, unsafe_keys
+
+
+def project_of(**services):
+    full = {name: {"image": "x", **service} for name, service in services.items()}
+    return Project("p", {"name": "p", "services": full, "volumes": {"named": {}}}, ())
+
+
+def with_volumes(volumes, **services):
+    return convert(project_of(**services), local=True, image_volumes=volumes)
+
+
+def claims_by_path(conversion, service):
+    spec = template_of(conversion, service)["spec"]
+    claims = {volume["name"]: volume.get("persistentVolumeClaim", {}).get("claimName") for volume in spec["volumes"]}
+    return [(mount["mountPath"], claims[mount["name"]]) for mount in spec["containers"][0]["volumeMounts"]]
+
+
+def test_a_volume_of_the_image_gets_the_claim_of_an_anonymous_volume():
+    of_image = with_volumes({"db": ["data/"]}, db={})
+    of_file = with_volumes({}, db={"volumes": [{"type": "volume", "target": "/data"}]})
+    assert claims_by_path(of_image, "db") == claims_by_path(of_file, "db")
+    assert options_of(of_image, "db")["fill"] == ["/data"]
+
+
+@pytest.mark.parametrize(
+    "service",
+    [
+        {"volumes": [{"type": "volume", "source": "named", "target": "/data/"}]},
+        {"volumes": [{"type": "bind", "source": "/x", "target": "/data"}]},
+        {"volumes": [{"type": "tmpfs", "target": "/data"}]},
+        {"tmpfs": ["/data/:size=1m"]},
+    ],
+)
+def test_a_covered_volume_changes_nothing(service):
+    assert with_volumes({"db": ["/data"]}, db=service).documents == with_volumes({}, db=service).documents
+
+
+@pytest.mark.parametrize("target", ["/var", "/var/data/logs"])
+def test_a_mount_above_or_below_does_not_cover_a_volume(target):
+    service = {"volumes": [{"type": "bind", "source": "/x", "target": target}]}
+    assert dict(claims_by_path(with_volumes({"db": ["/var/data"]}, db=service), "db"))["/var/data"]
+
+
+def test_volumes_from_shares_the_volume_unless_the_file_mounts_something_there():
+    heirs = {"heir": {"volumes_from": ["db"]}, "other": {"volumes_from": ["db"], "tmpfs": ["/data"]}}
+    conversion = with_volumes({"db": ["/data"], "heir": ["/data"]}, db={}, **heirs)
+    assert claims_by_path(conversion, "heir") == claims_by_path(conversion, "db")
+    assert claims_by_path(conversion, "other") == [("/data", None)]
+
+
+def test_replicas_with_a_data_volume_are_unsafe():
+    assert unsafe_keys(with_volumes({"db": ["/data"]}, db={"scale": 2})) == ["services.db.image"]
+
+
+def test_a_volume_never_gets_the_claim_of_an_earlier_container():
+    existing = []
+    for number in range(6):
+        name = _claims.Claims("p", existing).choose("p_db-data", "db-data")
+        metadata = {"name": name, "labels": {_claims.PROJECT: "p"}, "annotations": {_claims.VOLUME: f"uid-{number}"}}
+        existing.append({"metadata": metadata})
+    assert len({claim["metadata"]["name"] for claim in existing}) == 6
+
+
+def test_a_service_that_restarts_with_a_changed_dependency_is_replaced():
+    others = {"web": {"depends_on": {"db": {"restart": True}}}, "cache": {"depends_on": {"db": {}}}}
+    before = with_volumes({}, db={}, **others)
+    existing = {name: _states.Service(documents[-1], ()) for name, documents in before.services.items()}
+    project = project_of(db={"user": "new"}, **others)
+    after = convert(project, local=True)
+    assert _replacements.replaced(after, project, after.order, existing, forced=(), no_recreate=False) == {"db", "web"}
+
+
+async def inspect(state, events=()):
+    client = AsyncMock()
+    client.create.return_value = {"metadata": {"name": "db-image"}}
+    client.get.return_value = Pod.from_dict({"status": {"containerStatuses": [{"name": "db", "state": state}]}})
+    client.list.return_value = SimpleNamespace(items=events)
+    spec = template_of(with_volumes({}, db={}), "db")["spec"]
+    try:
+        return await _inspection.on_node(client, "p", "p", spec, node="", timeout_s=0)
+    finally:
+        client.delete.assert_awaited_once()
+
+
+async def test_an_older_agent_reports_the_volumes_in_an_event():
+    event = {"message": "The image keeps data in /a, /b. Unlike with Docker, this data is lost"}
+    assert await inspect({"terminated": {"exitCode": 128, "reason": "StartError"}}, [event]) == ["/a", "/b"]
+
+
+async def test_lost_events_do_not_pass_for_an_image_without_volumes(monkeypatch):
+    monkeypatch.setattr(_inspection, "EVENT_POLLS", 1)
+    with pytest.raises(_inspection.InspectionError, match="did not report"):
+        await inspect({"terminated": {"exitCode": 128, "reason": "StartError"}})
+
+
+async def test_an_image_that_cannot_be_pulled_is_an_error():
+    with pytest.raises(_inspection.PullError, match="denied"):
+        await inspect({"waiting": {"reason": "ErrImagePull", "message": "denied"}})
