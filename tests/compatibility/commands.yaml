@@ -580,6 +580,7 @@ steer compose start --wait: {takes: nothing}
 steer compose start --wait-timeout: {takes: duration, default: 5m}
 steer compose start <1>: {takes: text, values: -1}
 steer compose stop: {does: command}
+steer compose stop --discard-data: {takes: nothing}
 steer compose stop --timeout: {takes: duration}
 steer compose stop -t: {takes: duration}
 steer compose stop <1>: {takes: text, values: -1}

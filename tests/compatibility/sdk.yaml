@@ -213,7 +213,7 @@ steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
 steersman.compose.convert.CONFIG_HASH: value
-steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=..., findings=(), definitions=..., strict=False)'
+steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=..., findings=(), definitions=..., strict=False, image_volumes=...)'
 steersman.compose.convert.Conversion.documents: property
 steersman.compose.convert.DNS_ALIASES: value
 steersman.compose.convert.Finding: steersman_cli.compose.notes.Finding
@@ -229,7 +229,7 @@ steersman.compose.convert.SERVICE: value
 steersman.compose.convert.STOP_GRACE_S: value
 steersman.compose.convert.Storage: steersman_cli.compose.storage.Storage
 steersman.compose.convert.container: steersman_cli.compose.containers.container
-steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None, strict=False, allowed_sysctls=())'
+steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None, strict=False, allowed_sysctls=(), image_volumes=None)'
 steersman.compose.convert.image_of: '(project, name)'
 steersman.compose.convert.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.convert.published_ports: '(name, service, selector, labelled, *, local, isolated, strict=False)'
@@ -330,7 +330,7 @@ steersman.compose.storage.PodStorage.add: '(name, source, target, **options)'
 steersman.compose.storage.ProjectError: steersman_cli.compose.project.ProjectError
 steersman.compose.storage.SIZE: value
 steersman.compose.storage.SMALL: value
-steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=(), known=None, strict=False)'
+steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=(), known=None, strict=False, image_volumes=None)'
 steersman.compose.storage.Storage.claim_of: (volume)
 steersman.compose.storage.Storage.claims: ()
 steersman.compose.storage.Storage.files: ()
