@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import tempfile
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -17,10 +18,12 @@ ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
 
 
 @contextmanager
-def packing(source: Path, *, block: bool = False, in_use: bool = False) -> Iterator[Iterator[bytes]]:
-    """Yield the chunks of a volume's archive. Raises OSError at the end if the archive is incomplete."""
-    exit_codes = (0, archives.FILES_CHANGED) if in_use else (0,)
-    with _tar(archives.create_command(source, block=block), exit_codes) as (_, output):
+def packing(source: Path, *, block: bool = False, changed: threading.Event | None = None) -> Iterator[Iterator[bytes]]:
+    """Yield the chunks of a volume's archive. Raises OSError at the end if the archive is incomplete.
+
+    With `changed`, files may change while they are read, and the event is set at the end if tar has noticed that.
+    """
+    with _tar(archives.create_command(source, block=block), changed) as (_, output):
         yield iter(lambda: output.read(CHUNK), b"")
 
 
@@ -39,7 +42,7 @@ def unpacking(directory: Path, *, block: bool = False) -> Iterator[Callable[[byt
 
 
 @contextmanager
-def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+def _tar(command: Sequence[str], changed: threading.Event | None = None) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
     """Run tar, and yield its standard input and output. Raises OSError with its messages if it fails."""
     with tempfile.TemporaryFile() as messages:
         process = subprocess.Popen(
@@ -61,6 +64,10 @@ def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[t
         text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
         if process.returncode and ("Wrote only" in text or "No space left" in text):
             raise OSError(f"the data does not fit into the volume: enlarge the claim, or use a larger one ({text})")
+        has_failed = process.returncode != 0
+        if changed is not None and process.returncode == archives.FILES_CHANGED:
+            changed.set()
+            has_failed = False
         # For an extended attribute that it cannot set, tar only prints a warning.
-        if process.returncode not in exit_codes or "Cannot set" in text:
+        if has_failed or "Cannot set" in text:
             raise OSError(text or f"tar exited with {process.returncode}")

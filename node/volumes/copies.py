@@ -10,6 +10,7 @@ import errno
 import os
 import shutil
 import subprocess
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -39,7 +40,7 @@ def copy_directory(original: Path, fresh: Path, check: Check) -> None:
         if os.strerror(errno.ENAMETOOLONG) not in str(error):
             raise
         run("find", str(fresh), "-mindepth", "1", "-delete")
-        with archives.unpacking(fresh) as write, archives.packing(original, in_use=True) as chunks:
+        with archives.unpacking(fresh) as write, archives.packing(original, changed=threading.Event()) as chunks:
             for chunk in chunks:
                 check()
                 write(chunk)

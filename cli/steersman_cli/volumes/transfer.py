@@ -130,6 +130,7 @@ class Export:
     def __init__(self, call: _Call, live_reason: str, lineages: dict[str, str]) -> None:
         self._call = call
         self.live_reason = live_reason
+        self.files_changed = False  # whether the node saw files change while it read the last archive
         self._lineages = lineages
 
     def lineage(self, volume: str) -> str:
@@ -144,6 +145,7 @@ class Export:
             yield frame.stdout
         if frame.volume_end.sha256 != digest.hexdigest():
             raise VolumeError("the volume's archive was damaged on its way")
+        self.files_changed = frame.volume_end.files_changed
 
 
 @asynccontextmanager

@@ -6,6 +6,7 @@ The copies are reflinks where the disk supports them, which takes no time and no
 
 Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
 That is the case on shared storage, and if the copy does not fit into the free space (`room`).
+It also says so if a pod started during the copy, because that pod was not paused.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -28,6 +29,8 @@ from steersman_common.room import NoRoomError
 # The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.
 KEEP_FREE: Final = 0.15
 KEEP_FREE_MAX: Final = 20 << 30  # bytes
+
+CgroupsOf = Callable[[PersistentVolume], Sequence[str]]  # returns the cgroups of the pods that have a volume now
 
 
 class DataMissingError(ConfigError):
@@ -67,14 +70,12 @@ def _source(volume: PersistentVolume, notes: Path) -> Path:
 @contextmanager
 def captured(
     volumes: Sequence[PersistentVolume],
-    pod_cgroups: Mapping[str, Sequence[str]],
+    pod_cgroups: CgroupsOf,
     notes: Path,
     limit_s: int,
     room: Room,
 ) -> Iterator[Sources]:
     """Yield copies of the volumes, and delete them when the block ends.
-
-    `pod_cgroups` maps each volume's name to the cgroups of its pods.
 
     Raises ConfigError, NoRoomError, OSError.
     """
@@ -92,7 +93,7 @@ def captured(
 
 @contextmanager
 def _copied(
-    volumes: Sequence[PersistentVolume], pod_cgroups: Mapping[str, Sequence[str]], notes: Path, limit_s: int, room: Room
+    volumes: Sequence[PersistentVolume], pod_cgroups: CgroupsOf, notes: Path, limit_s: int, room: Room
 ) -> Iterator[Sources]:
     originals = [provisioned.path_of(volume) for volume in volumes]
     with room.writing([path.parent for path in originals]) as allowance, ExitStack() as cleanup:
@@ -100,30 +101,37 @@ def _copied(
         with allowance.enforced():
             if reason := _lack_of_space(volumes, paths, room.keep_free):  # pods need not wait for a hopeless copy
                 raise NoRoomError(reason)
-            _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s, allowance)
+            live_reason = _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s, allowance)
             opened = [_opened(volume, path) for volume, path in zip(volumes, paths, strict=True)]
-        yield Sources(opened, check=allowance.check)
+        yield Sources(opened, live_reason, check=allowance.check)
 
 
 def _copy_frozen(
     volumes: Sequence[PersistentVolume],
     paths: Sequence[Path],
-    pod_cgroups: Mapping[str, Sequence[str]],
+    pod_cgroups: CgroupsOf,
     notes: Path,
     limit_s: int,
     allowance: Allowance,
-) -> None:
+) -> str:
+    """Copy the volumes. Returns why the copies may not be from one moment, or ""."""
     with ExitStack() as locks:
         for volume in sorted(volumes, key=lambda volume: volume.name):
             # During the copy, the lock keeps the volume from being expanded, deleted or mounted by a new pod.
             locks.enter_context(provisioned.volume_lock(volume))
         mount_points = [provisioned.path_of(volume) for volume in volumes if _has_file_system(volume)]
-        cgroups = {cgroup for v in volumes if not _has_file_system(v) for cgroup in pod_cgroups.get(v.name, ())}
-        pods = [target for cgroup in sorted(cgroups) if (target := freezing.cgroup_target(cgroup))]
+        cgroups = {cgroup for v in volumes if not _has_file_system(v) for cgroup in pod_cgroups(v)}
+        pods = _targets(cgroups)
         # Pods first: a process that waits for a frozen file system cannot be paused.
         with freezing.frozen([*pods, *mount_points], notes, limit_s):
             for volume, path in zip(volumes, paths, strict=True):
                 _copy(volume, path, allowance)
+        # A pod that had mounted its volumes before the locks were taken may have had no cgroup yet.
+        return "a pod started during the copy" if set(_targets(cgroups)) - set(pods) else ""
+
+
+def _targets(cgroups: Iterable[str]) -> list[Path]:
+    return [target for cgroup in sorted(cgroups) if (target := freezing.cgroup_target(cgroup))]
 
 
 def _has_file_system(volume: PersistentVolume) -> bool:

@@ -151,6 +151,9 @@ class VolumeStreams:
             if pod.namespace == claim.get("namespace") and claim.get("name") in claim_names(pod) and not pod.finished
         ]
 
+    def _cgroups_of(self, volume: PersistentVolume) -> list[str]:
+        return [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
+
     def _lineage(self, start: pb.VolumesStart, volume: PersistentVolume) -> str:
         with provisioned.volume_lock(volume):
             in_use = start.mode == start.EXPORT and bool(self._pods_using(volume))
@@ -162,23 +165,19 @@ class VolumeStreams:
         if start.mode == start.EXPORT_UNUSED:
             opened = nullcontext(export.unused(volumes, self._notes))
         else:
-            cgroups = {
-                volume.name: [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
-                for volume in volumes
-            }
-            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds, self._room)
+            opened = export.captured(volumes, self._cgroups_of, self._notes, start.max_freeze_seconds, self._room)
         with opened as sources:
             peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason, lineages=lineages)))
             for volume, path in zip(volumes, sources.paths, strict=True):
                 digest = hashlib.sha256()
-                with archives.packing(
-                    path, block=provisioned.is_block(volume), in_use=bool(sources.live_reason)
-                ) as chunks:
+                changed = threading.Event() if sources.live_reason else None
+                with archives.packing(path, block=provisioned.is_block(volume), changed=changed) as chunks:
                     for chunk in chunks:
                         digest.update(chunk)
                         sources.check()
                         peer.send(Frame(stdout=chunk), sources.check)
-                peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
+                end = pb.VolumeEnd(sha256=digest.hexdigest(), files_changed=changed is not None and changed.is_set())
+                peer.send(Frame(volume_end=end))
 
     def _overwrite_request(self, volume: PersistentVolume) -> Overwrite:
         """Collect the current facts for the gate. Raises ConfigError if another command has created the volume."""

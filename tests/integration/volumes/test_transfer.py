@@ -183,9 +183,7 @@ def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: TransferHost, 
         try:
             wait_until(table.exists)
             volumes = [PersistentVolume.from_dict(document) for document in documents]
-            with export.captured(
-                volumes, {volume.name: [group] for volume in volumes}, host.notes, 0, host.room
-            ) as sources:
+            with export.captured(volumes, lambda _volume: [group], host.notes, 0, host.room) as sources:
                 logged, stored = ((path / "rows").stat().st_size for path in sources.paths)
             assert logged - stored in (0, 1)
             wait_until(lambda: table.stat().st_size > stored + 1)
