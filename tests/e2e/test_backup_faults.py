@@ -175,9 +175,9 @@ def test_pruning_keeps_the_last_copy_of_a_claim_that_came_back(lab: Lab, namespa
     lab.steer("delete", "-n", namespace, "statefulset/db", "pvc/data-db-0")
     eventually(lambda: volume not in str(lab.client.list("pv").items), "the volume is in the trash")
     lab.steer("backup", "create", *flags)
-    assert "deleted" in lab.steer("backup", "prune", "--keep=1", "--dry-run", *flags)
+    assert lab.steer("backup", "prune", "--keep=1", "--keep-deleted=0", *flags) == "", "the data is in the trash"
     lab.steer("volume", "restore", volume)
-    assert lab.steer("backup", "prune", "--keep=1", *flags) == ""
+    assert lab.steer("backup", "prune", "--keep=1", "--keep-deleted=0", *flags) == ""
 
 
 def test_many_volumes_of_one_node_are_overwritten_together(lab: Lab, namespace: str, tmp_path: Path) -> None:

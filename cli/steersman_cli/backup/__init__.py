@@ -1,13 +1,19 @@
 """The implementation of `steer backup`. restic runs on the user's machine, and all data reaches it through the API.
 
 restic.py       runs restic
-catalog.py      what a backup consists of, and finding, verifying and pruning backups
+catalog.py      what a backup consists of, and finding and verifying backups
 history.py      which copies of which data the backups have
+listing.py      the rows and the data of `steer backup list`
 choice.py       decides which copy of a claim is restored
 create.py       makes a backup
 selection.py    decides which volumes are saved, and which of them together
+consistency.py  decides whether a volume's copy is consistent
 hooks.py        runs the pods' pre-backup and post-backup hooks
 images.py       saves and restores the cluster's own images
+pruning.py      decides which backups are old, and asks the gate about each
+holders.py      the claims, volumes and trash that need backups
+deletedage.py   records for how long a backup has been kept only for deleted data
+erasure.py      deletes backups
 restore.py      restores the control plane's files, all volumes, a namespace or a claim
 claims.py       gives one claim its saved data
 writer.py       creates saved objects, with their owners and field managers

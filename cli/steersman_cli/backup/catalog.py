@@ -92,6 +92,14 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
         return LIVE if self.node else SHARED
 
 
+class TrashedData(msgspec.Struct, frozen=True, rename="camel"):
+    """A volume that was in the trash. A backup does not have its data, but pruning must know that it existed."""
+
+    name: str
+    claim: str
+    data_id: str
+
+
 class Omission(msgspec.Struct, frozen=True):
     """Something that a backup lacks. Restores look entries up by `what`, so its wording is part of the stored format."""
 
@@ -116,6 +124,7 @@ class Manifest(msgspec.Struct, rename="camel"):
     skipped: list[Omission] = []
     failed: list[Omission] = []
     cluster_uid: str = ""  # the UID of kube-system, which tells apart clusters that have the same name
+    trash: list[TrashedData] = []
 
     @property
     def status(self) -> str:
@@ -268,7 +277,10 @@ def archives_of(restic_snapshots: Sequence[Document], backup_id: str) -> dict[st
 
 def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
     """The finished backups among restic's snapshots, oldest first."""
-    finished = [(snapshot, tags) for snapshot in restic_snapshots if "status" in (tags := tags_of(snapshot))]
+    finished = {}  # by ID, because an interrupted `restic tag` leaves a snapshot twice
+    for snapshot in restic_snapshots:
+        if "status" in (tags := tags_of(snapshot)):
+            finished[tags["backup"]] = (snapshot, tags)
     return [
         Summary(
             tags["backup"],
@@ -280,7 +292,7 @@ def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
             snapshot["id"],
             tags.get("cluster-uid", ""),
         )
-        for snapshot, tags in sorted(finished, key=lambda pair: (_order(pair[0]), pair[0]["time"]))
+        for snapshot, tags in sorted(finished.values(), key=lambda pair: (_order(pair[0]), pair[0]["time"]))
     ]
 
 
@@ -293,11 +305,6 @@ def inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
         backup if stored[backup.id] >= backup.size else msgspec.structs.replace(backup, status=DAMAGED)
         for backup in summaries(restic_snapshots)
     ]
-
-
-def list_backups(restic: Restic) -> list[Summary]:
-    """The backups in a repository, oldest first. Raises BackupError."""
-    return inventory(restic)[1]
 
 
 def select(backups: Sequence[Summary], name: str) -> Summary:

@@ -103,6 +103,6 @@ def warnings(choice: Choice, copies: Sequence[SavedCopy], subject: str) -> Itera
         last, *earlier = choice.other_data
         more = f". Still earlier data is in {', '.join(each.backup for each in earlier)}" if earlier else ""
         yield (
-            f"{subject} had other data before it was created again or overwritten. That data is in {describe(last)}. "
+            f"{subject} has also had other data, because it was created again or overwritten. That data is in {describe(last)}. "
             f"{_how_to_get(last, copies)}{more}"
         )

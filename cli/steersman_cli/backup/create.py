@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import tempfile
 from collections import defaultdict
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -19,15 +19,17 @@ import msgspec
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy, rfc3339
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
 from steersman_cli.backup import catalog, images, room
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
+from steersman_cli.backup.consistency import Reading, Users, live_reasons
+from steersman_cli.backup.holders import read_trash
 from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
-from steersman_cli.backup.selection import NO_DATA_YET, Group, label, select_volumes
+from steersman_cli.backup.selection import NO_DATA_YET, Group, bound_claim, claim_key, label, of_kind, select_volumes
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.transfer import Progress
@@ -37,7 +39,18 @@ from steersman_common.volumedata import State, volume_state
 
 PAGE: Final = 500  # objects per request
 SMALL_PAGE: Final = 16  # so many of the largest objects fit into a response
+MAX_REASON: Final = 300  # characters of a live copy's reason that a claim's annotation holds
 NOT_SAVED: Final = (("v1", "Event"), ("events.k8s.io/v1", "Event"), ("storage.steersman.io/v1", "TrashedVolume"))
+
+
+def _claims_by_volume(objects: Sequence[Document]) -> dict[str, Document]:
+    """The bound claims, by the name of their volume."""
+    claims = {claim["metadata"]["uid"]: claim for claim in of_kind(objects, "PersistentVolumeClaim")}
+    bound = {}
+    for volume in of_kind(objects, "PersistentVolume"):
+        if claim := claims.get((volume["spec"].get("claimRef") or {}).get("uid")):
+            bound[volume["metadata"]["name"]] = claim
+    return bound
 
 
 @dataclass(slots=True)
@@ -58,6 +71,7 @@ class Creator:
     max_freeze_s: int
     drill_namespace: str = ""
     hook_budget_s: float = BUDGET_S
+    _readings: list[Reading] = field(default_factory=list)
 
     async def run(self) -> tuple[Manifest, int]:
         """Returns the manifest, and the bytes that were new to the repository. Raises ApiError, BackupError."""
@@ -74,8 +88,13 @@ class Creator:
         files = {f"{catalog.PKI}/{name}": keys.files[name] for name in sorted(keys.files)}
         files |= await self._state(manifest)
         objects = await self._objects(manifest)
+        claims = _claims_by_volume(objects)
+        # The mark is about the previous backup, so a restored claim must not have it.
+        marks = {name: c["metadata"].get("annotations", {}).pop(backups.LIVE_COPY, "") for name, c in claims.items()}
         files[catalog.OBJECTS] = msgspec.json.encode(objects)
         manifest.cluster_uid = catalog.cluster_uid(objects)
+        with suppress(ApiError):  # pruning then takes trashed data for deleted, and keeps it for that period
+            manifest.trash = await read_trash(self.client)
         if not self.drill_namespace:
             await self._save_images(manifest)
         has_all_else = not manifest.failed
@@ -85,6 +104,7 @@ class Creator:
         budgets = defaultdict[str, Budget](lambda: Budget(self.hook_budget_s))  # by namespace
         for group in selection.groups:
             await self._save_group(group, manifest, budgets[group.volumes[0].claim.partition("/")[0]])
+        manifest.volumes = self._with_consistency(manifest.volumes, claims)
         self.progress.begin("finishing the backup")
         last = await asyncio.to_thread(
             catalog.finish,
@@ -94,6 +114,9 @@ class Creator:
             self.progress,
             lacks_only_volumes=has_all_else and bool(manifest.failed),
         )
+        for volume in manifest.volumes:
+            if volume.name in claims and bool(volume.live_reason) != bool(marks[volume.name]):
+                await self._mark_claim(claims[volume.name], volume.live_reason[:MAX_REASON])
         if not manifest.failed and not self.drill_namespace:
             await self._record(manifest)
         return manifest, sum(part.added for part in (*manifest.parts, last))
@@ -167,11 +190,13 @@ class Creator:
     async def _save_group(self, group: Group, manifest: Manifest, budget: Budget) -> None:
         hooks = None
         try:
-            hooks = Hooks(self.client, group.pods, budget)
-            try:
-                await self._copy(group, hooks, manifest)
-            finally:
-                await hooks.after()
+            users = Users(self.client, {bound_claim(volume) for volume in group.volumes} - {""})
+            async with users.watching():
+                hooks = Hooks(self.client, users.pods, budget)
+                try:
+                    await self._copy(group, hooks, users, manifest)
+                finally:
+                    await hooks.after()
         except ResticError:
             raise
         except Exception as error:  # no input of one namespace may stop the backup of the others
@@ -188,13 +213,14 @@ class Creator:
                     self.progress.warn(warning)
                 manifest.failed += [Omission("a hook", failure) for failure in hooks.errors]
 
-    async def _copy(self, group: Group, hooks: Hooks, manifest: Manifest) -> None:
+    async def _copy(self, group: Group, hooks: Hooks, users: Users, manifest: Manifest) -> None:
         self.progress.begin(f"copying {', '.join(label(v.name, v.claim) for v in group.volumes)} on {group.node}")
         await hooks.before()
         documents = [volume.document for volume in group.volumes]
         async with transfer.exported(
             self.client, group.node, documents, max_freeze_s=self.max_freeze_s, wants_lineage=True
         ) as export:
+            pods = users.pods
             if not export.live_reason:
                 await hooks.after()
             for volume in group.volumes:
@@ -204,11 +230,46 @@ class Creator:
                 with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:
                     async for chunk in export.next_archive():
                         await asyncio.to_thread(writer.write, chunk)
-                live_reason = export.live_reason if group.pods else ""
+                if export.live_reason:
+                    await users.catch_up()
+                    pods = users.pods
+                reading = Reading(
+                    volume.name,
+                    bound_claim(volume),
+                    moment=group.volumes[0].name if volume.node else None,
+                    unfrozen=export.live_reason,
+                    pods=pods,
+                    may_have_changed=export.files_changed or not users.is_complete,
+                    failed_hooks=hooks.unprepared,
+                )
+                self._readings.append(reading)
                 manifest.volumes.append(
                     SavedVolume(
-                        volume.name, volume.claim, volume.node, writer.part, live_reason, export.lineage(volume.name)
+                        volume.name, volume.claim, volume.node, writer.part, lineage=export.lineage(volume.name)
                     )
+                )
+
+    def _with_consistency(self, volumes: Sequence[SavedVolume], claims: Mapping[str, Document]) -> list[SavedVolume]:
+        """Mark the live copies. `claims` has the claims by the name of their volume."""
+        reasons = live_reasons(self._readings)
+        accepting = {name for name, claim in claims.items() if backups.accepts_live_copies(annotations_of(claim))}
+        return [
+            msgspec.structs.replace(volume, live_reason=reasons[volume.name], live_accepted=volume.name in accepting)
+            if volume.name in reasons
+            else volume
+            for volume in volumes
+        ]
+
+    async def _mark_claim(self, claim: Document, live_reason: str) -> None:
+        """Record in a claim whether its last copy is live, for `steer why`, `steer doctor` and the alert."""
+        metadata = claim["metadata"]
+        patch = {"metadata": {"uid": metadata["uid"], "annotations": {backups.LIVE_COPY: live_reason or None}}}
+        try:
+            await self.client.patch("persistentvolumeclaims", metadata["name"], patch, metadata["namespace"])
+        except ApiError as error:
+            if error.reason not in ("NotFound", "Conflict"):
+                self.progress.warn(
+                    f"monitoring will not know whether the copy of claim {claim_key(claim)} is live: {error.message}"
                 )
 
     async def _record(self, manifest: Manifest) -> None:

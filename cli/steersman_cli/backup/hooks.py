@@ -133,6 +133,7 @@ class Hooks:
     Attributes:
         warnings: the failures of hooks with `on-error: Continue`.
         errors: the failures of the other post-backup hooks.
+        unprepared: the failures of pre-backup hooks with `on-error: Continue`, by the UID of their pod.
     """
 
     def __init__(self, client: AsyncClient, pods: Sequence[Pod], budget: Budget) -> None:
@@ -142,6 +143,7 @@ class Hooks:
         self._due: list[Hook] = []
         self.warnings: list[str] = []
         self.errors: list[str] = []
+        self.unprepared: dict[str, str] = {}
 
     async def before(self) -> None:
         """Run the pre-backup hooks. Raises BackupError. Call `after` whether or not this succeeds."""
@@ -154,6 +156,7 @@ class Hooks:
                 if pre.required:
                     raise BackupError(failure)
                 self.warnings.append(failure)
+                self.unprepared[pre.pod.uid] = failure
 
     async def after(self) -> None:
         """Run the post-backup hooks that have not finished yet. They may release locks, so a cancellation waits."""

@@ -1,9 +1,9 @@
-"""Deletes old backups by count, but never the last copy of a claim that still exists or is being restored.
+"""Deletes old backups by count, except those that the gate keeps (`steersman_common.gate.pruning`).
 
-Only complete backups count, separately for each cluster. A cluster that was installed again under the same name is
-another cluster. The existing claims come from each cluster's newest backup, and from the configured cluster. If
-that does not respond, any claim may exist. A partial backup goes early once enough newer partial backups have each of
-its volumes that still exists.
+Only complete backups count, separately for each cluster, and also if they have live copies. A cluster that was installed
+again under the same name is another cluster. The existing data comes from each cluster's newest backup, and from the
+configured cluster. If that does not respond, any data may exist. A partial backup goes early once enough newer partial
+backups have each of its volumes that still exists.
 
 Nothing is deleted if `restic check` fails, or if the newest complete backup or a claim's last copy cannot be read back.
 """
@@ -13,20 +13,22 @@ from __future__ import annotations
 import datetime as dt
 from collections import Counter, defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from steersman.clock import rfc3339
 from steersman.document import Document
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, deletedage, erasure
 from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Summary, tags_of
+from steersman_cli.backup.history import Entry, History
+from steersman_cli.backup.holders import Storage, awaited_backups
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
-from steersman_cli.backup.selection import claim_key, of_kind
-from steersman_common.volumedata import awaited_backup, data_id
+from steersman_common import gate
+from steersman_common.durations import human_duration
+from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, Prune
 
 ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
 MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
-MAX_AWAITED: Final = 3  # backups that one namespace's unfinished restores keep; its users can write that annotation
-FORGET_BATCH: Final = 400  # maximum number of snapshots in one `restic forget` command
 
 
 def expired(
@@ -93,39 +95,6 @@ def superseded(
             copies.update(archives)
 
 
-def last_copies(
-    restic_snapshots: Sequence[Document],
-    backups: Sequence[Summary],
-    claims: Sequence[Document],
-    volumes: Sequence[Document] = (),
-) -> dict[str, str]:
-    """Return the IDs of the backups that a cluster's claims need, each with the reason."""
-    contents, needed = _contents(restic_snapshots), {}
-    data_ids = {volume["metadata"]["name"]: data_id(volume) for volume in volumes}
-    awaited_by = defaultdict[str, set[str]](set)  # by namespace
-    for claim in claims:
-        key = claim_key(claim)
-        # A claim that was restored or created again has another volume than in its last backup.
-        volume = claim["spec"].get("volumeName")
-        for names in ((f"data={data_ids.get(volume)}",), (f"{volume}.tar", key)):
-            if newest := next((b.id for name in names for b in reversed(backups) if name in contents[b.id]), None):
-                needed[newest] = f"it has the last copy of claim {key}"
-        if (awaited := awaited_backup(claim)) and len(
-            pinned := awaited_by[claim["metadata"]["namespace"]]
-        ) < MAX_AWAITED:
-            pinned.add(awaited)
-            needed[awaited] = f"claim {key} is being restored from it"
-    return needed
-
-
-def last_copies_of_any_claim(restic_snapshots: Sequence[Document], backups: Sequence[Summary]) -> dict[str, str]:
-    """Return the IDs of the backups that a cluster may need if its claims are unknown, each with the reason."""
-    position = {backup.id: index for index, backup in enumerate(backups)}
-    archives = [tags for tags in map(tags_of, restic_snapshots) if "claim" in tags and tags.get("backup") in position]
-    newest = {tags["claim"]: tags["backup"] for tags in sorted(archives, key=lambda tags: position[tags["backup"]])}
-    return {backup: f"it has the last copy of claim {claim}, which may still exist" for claim, backup in newest.items()}
-
-
 def _successors(
     backups: Sequence[Summary], doomed: Container[str], contents: Mapping[str, set[str]]
 ) -> Iterator[tuple[Summary, set[str]]]:
@@ -139,11 +108,12 @@ def _successors(
         lost -= archives
 
 
-def _check_before_deleting(restic: Restic, successors: Sequence[tuple[catalog.Backup, set[str]]]) -> None:
+def _check_before_deleting(history: History, successors: Mapping[str, set[str]]) -> None:
     """Raise BackupError if the repository or a newer backup is damaged. Only the old backups may be restorable then."""
     try:
-        restic.run("check")  # reads no data
-        for backup, files in successors:
+        history.restic.run("check")  # reads no data
+        for backup_id, files in successors.items():
+            backup = history.open(backup_id)
             # `files` names claims too, because a recreated claim has another archive.
             of_claims = {f"{each.name}.tar" for each in backup.manifest.volumes if each.claim and each.claim in files}
             for part in backup.manifest.parts:
@@ -155,62 +125,110 @@ def _check_before_deleting(restic: Restic, successors: Sequence[tuple[catalog.Ba
         raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
 
 
+def _intact(entries: Iterable[Entry]) -> list[Summary]:
+    return [entry.summary for entry in entries if entry.summary.status != DAMAGED]
+
+
+def _archives_to_check(
+    history: History, clusters: Iterable[Sequence[Entry]], requests: Mapping[str, Prune]
+) -> dict[str, set[str]]:
+    """By backup: the archives that take the place of those that the requests delete."""
+    contents, archives = _contents(history.snapshots), defaultdict[str, set[str]](set)
+    for entries in clusters:
+        for backup, files in _successors(_intact(entries), requests, contents):
+            archives[backup.id] |= files
+        facts = next((requests[entry.summary.id].facts for entry in entries if entry.summary.id in requests), Facts())
+        lost = {copy.data_id for copy in facts.copies if copy.is_consistent and copy.backup in requests}
+        for copy in (*facts.of_existing_data, *facts.of_deleted_data):
+            if copy.is_consistent and copy.data_id in lost and copy.backup not in requests:
+                archives[copy.backup].add(f"{copy.volume}.tar")
+    return archives
+
+
+def _facts(entries: Sequence[Entry], saved: Storage, current: Storage | None) -> Facts:
+    """Describe a cluster from its newest backup and its current state, which is None if it is unknown."""
+    copies = [copy for entry in entries for copy in entry.copies]
+    if current is None:
+        return Facts(copies, None, awaited_backups(saved.claims))
+    holders = list(dict.fromkeys((*saved.holders, *current.holders)))
+    return Facts(copies, holders, awaited_backups([*saved.claims, *current.claims]))
+
+
+def _requests(
+    history: History,
+    clusters: Iterable[Sequence[Entry]],
+    keep: int,
+    now: dt.datetime,
+    current: Mapping[str, Storage] | None,
+) -> Iterator[Prune]:
+    """Yield a request for each backup that is too old."""
+    doomed = set(expired(history.snapshots, [entry.summary for entry in history.entries], keep, now))
+    for entries in clusters:
+        intact = _intact(entries)
+        if not intact or (len(intact) <= keep and doomed.isdisjoint(entry.summary.id for entry in entries)):
+            continue
+        saved = Storage.of_backup(history.open(intact[-1].id))
+        doomed.update(superseded(history.snapshots, intact, keep, (each["metadata"]["name"] for each in saved.volumes)))
+        facts = _facts(entries, saved, None if current is None else current.get(intact[-1].cluster_uid, Storage()))
+        for entry in entries:
+            if entry.summary.id in doomed:
+                doomed.remove(entry.summary.id)
+                yield Prune(entry.summary.id, facts)
+    for backup_id in sorted(doomed):  # these have no manifest, or none that says which cluster they are of
+        yield Prune(backup_id, Facts())
+
+
 def prune(
     restic: Restic,
     keep: int,
     now: dt.datetime,
     *,
     dry_run: bool,
-    claims: Mapping[str, Sequence[Document]] | None = None,
+    current: Mapping[str, Storage] | None,
     verified: str = "",
-    claims_unknown: bool = False,
+    deleted_period_s: float = DELETED_PERIOD_S,
 ) -> list[str]:
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
-    A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID. With
-    `claims_unknown`, every claim does.
+    Data counts as existing if its cluster's newest backup lists it, or `current` does under the cluster's UID. If
+    `current` is None, all data does.
     Each cluster's newest complete backup is read first, unless its ID is `verified`. So is the newest remaining copy
     of every other archive that is deleted.
     """
-    restic_snapshots, backups = catalog.inventory(restic)
-    backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
-    for backup in backups:
-        if backup.status == DAMAGED:
-            restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
-    doomed = expired(restic_snapshots, backups, keep, now)
-    clusters = defaultdict[tuple[str, str], list[Summary]](list)
-    for backup in backups:
-        if backup.status != DAMAGED:
-            clusters[backup.cluster, backup.cluster_uid].append(backup)
-    for (_, uid), intact in clusters.items():
-        if len(intact) <= keep:
-            continue
-        objects = catalog.open_listed(restic, intact[-1], restic_snapshots).objects
-        volumes = of_kind(objects, "PersistentVolume")
-        for backup_id in superseded(restic_snapshots, intact, keep, (each["metadata"]["name"] for each in volumes)):
-            doomed[backup_id] = list(catalog.archives_of(restic_snapshots, backup_id).values())
-        saved = of_kind(objects, "PersistentVolumeClaim")
-        needed = last_copies_of_any_claim(restic_snapshots, intact) if claims_unknown else {}
-        needed |= last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())], volumes)
-        for backup_id, reason in needed.items():
-            if doomed.pop(backup_id, None):
-                restic.warn(f"backup {backup_id} is kept, because {reason}")
-    if dry_run:
-        return sorted(doomed)
-    if doomed:
-        contents = _contents(restic_snapshots)
-        successors = [
-            (catalog.open_listed(restic, backup, restic_snapshots), files)
-            for intact in clusters.values()
-            for backup, files in _successors(intact, doomed, contents)
-            if backup.id != verified
-        ]
-        _check_before_deleting(restic, successors)
-    # Manifests first: if this is interrupted, no listed backup lacks its archives.
-    manifests = [backup.snapshot for backup in backups if backup.id in doomed]
-    archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
-    for group in (manifests, archives):
-        for start in range(0, len(group), FORGET_BATCH):
-            restic.run("forget", *group[start : start + FORGET_BATCH])
-    restic.prune()  # also if nothing has expired: an interrupted backup or prune leaves unused data
-    return sorted(doomed)
+    history = History.read(restic)
+    by_id = {snapshot["id"]: snapshot for snapshot in history.snapshots}
+    manifests = {entry.summary.id: by_id[entry.summary.snapshot] for entry in history.entries}
+    clusters = defaultdict[tuple[str, str], list[Entry]](list)
+    for entry in history.entries:
+        clusters[entry.summary.cluster, entry.summary.cluster_uid].append(entry)
+        if entry.summary.status == DAMAGED:
+            restic.warn(f"backup {entry.summary.id} is damaged, and does not count towards the {keep} to keep")
+    allowed: dict[str, Prune] = {}
+    ages: dict[str, DeletedAge] = {}
+    now_s = int(now.timestamp())
+    for request in _requests(history, clusters.values(), keep, now, current):
+        backup_id, age_s = request.backup, 0
+        if request.is_only_for_deleted_data:
+            ages[backup_id] = (deletedage.stored(manifests[backup_id]) or DeletedAge(0, now_s)).at(now_s)
+            age_s = ages[backup_id].age_s
+        aged = replace(request, deleted_age_s=age_s, deleted_period_s=deleted_period_s)
+        if refusal := gate.decide(aged):
+            restic.warn(f"backup {backup_id} is kept, because {refusal}")
+        else:
+            allowed[backup_id] = aged
+    if not dry_run and allowed:
+        successors = _archives_to_check(history, clusters.values(), allowed)
+        successors.pop(verified, None)
+        _check_before_deleting(history, successors)
+    for request in allowed.values():
+        if request.deleted_data:
+            restic.warn(
+                f"backup {request.backup} {'would be' if dry_run else 'is'} deleted with the last copy of deleted data "
+                f"of {request.deleted_data}, because the period of {human_duration(deleted_period_s)} has ended"
+            )
+    if not dry_run:
+        erasure.erase(restic, history.snapshots, list(allowed.values()))
+        for backup_id, snapshot in manifests.items():
+            if current is not None and backup_id not in allowed:
+                deletedage.store(restic, snapshot, ages.get(backup_id))
+    return sorted(allowed)

@@ -154,22 +154,6 @@ class Restic:
             self._output(("unlock",))  # removes only the locks of processes that are gone
         return self._output(arguments)
 
-    def prune(self) -> None:
-        """Free the space of unused data. Repacking a file first needs space for its copy, so that may be limited."""
-        limit = []
-        if self.spare_bytes is not None:
-            spare_bytes = max(0, self.spare_bytes())
-            limit = [f"--max-repack-size={spare_bytes}"]
-            if not spare_bytes:
-                self.warn(
-                    f"the disk of {self.display_name} is nearly full, so only completely unused files are deleted. "
-                    "Prune again when it has more space"
-                )
-        try:
-            self.run("prune", *limit)
-        except NoSpaceError:
-            self.run("prune", "--max-repack-size=0")
-
     def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
         with self._process(arguments, source) as (_, output):
             return output.read()

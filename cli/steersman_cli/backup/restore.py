@@ -34,7 +34,7 @@ from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.newerdata import newer_data
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
-from steersman_cli.backup.sources import CLAIM_KIND, Sources, UnsavedError, claim_label
+from steersman_cli.backup.sources import CLAIM_KIND, Sources, UnsavedError, UsedCopy, claim_label, saved_claim
 from steersman_cli.backup.writer import ObjectWriter, with_warnings
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import recovery, replacement, verification
@@ -59,12 +59,13 @@ Step = Callable[[], Awaitable[bool]]  # restores one volume, and returns whether
 
 
 class Outcome(msgspec.Struct):
-    """The result of a restore. `unchanged` lists the items that already existed."""
+    """The result of a restore. `unchanged` lists the items that already existed, and `copies` where data came from."""
 
     backup: str
     restored: list[str] = []
     unchanged: list[str] = []
     failed: list[Omission] = []
+    copies: list[UsedCopy] = []
 
 
 def control_plane(backup: Backup, directory: Path) -> Outcome:
@@ -98,7 +99,7 @@ class Restorer:
         self._registry = registry
         self._sources = Sources(volumes)
         self._objects = self._backup.objects
-        self._outcome = Outcome(self._backup.manifest.id)
+        self._outcome = Outcome(self._backup.manifest.id, copies=self._sources.used)
         self._writer = ObjectWriter(with_warnings(self._client, self._warn_about), self._progress.warn)
 
     def _warn_about(self, document: Document, warning: str) -> None:
@@ -194,7 +195,7 @@ class Restorer:
         subject, manifest = label(volume.name, volume.claim), self._backup.manifest
         source, failures = None, len(self._outcome.failed)
         with self._attempt(subject):
-            if source := await self._sources.of_volume(volume.name, subject):
+            if source := await self._sources.of_volume(volume.name, subject, volume.claim):
                 volumes, saved = source
                 node = await volumes.into_volume(saved, await self._client.get(VOLUMES, volume.name))
                 namespace, _, name = volume.claim.partition("/")
@@ -202,7 +203,7 @@ class Restorer:
                 if claim and "deletionTimestamp" not in claim["metadata"]:
                     await verification.verify(self._client, namespace, name, volumes.data_id(saved))
                 self._outcome.restored.append(f"data of {subject} on {node}")
-            elif volume.status == MISSING:
+            elif volume.status == MISSING and not volume.is_being_deleted:
                 advice = f"`{shell_command('steer volume accept-loss {}', volume.name)}` continues with an empty volume"
                 if all(entry.what != subject for entry in manifest.skipped):
                     raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
@@ -217,9 +218,12 @@ class Restorer:
         source = await self._sources.of_claim(document) if document else None
         if source is None and (released := self._sources.released_claim(namespace, name)):
             document, source = released, await self._sources.of_claim(released)
-            self._progress.warn(
-                f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
-            )
+            if released["spec"]["volumeName"] != name:
+                self._progress.warn(
+                    f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
+                )
+        if source is None and (source := await self._sources.of_name(key)):
+            document = saved_claim(source[0].backup, source[1])
         if document is None or source is None:
             omissions = (*manifest.skipped, *manifest.failed)
             reason = next((f" ({entry.reason})" for entry in omissions if entry.what == label("", key)), "")
@@ -280,7 +284,7 @@ class Restorer:
             names = _names([document["metadata"]["name"] for document in of_kind(self._objects, "Namespace")], name)
             raise BackupError(
                 f'backup {self._backup.manifest.id} has no namespace "{name}". Namespaces in this backup: {names}'
-                f"{self._sources.older_backups()}"
+                f"{self._sources.older_backups(name)}"
             )
         into = into or name
         existing = await or_none(self._client.get("namespaces", into))
@@ -391,6 +395,7 @@ class Restorer:
             node = await volumes.into_claim(saved, namespace, name)
             self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
             return
+        await self._sources.warn_of_older_data(claim_key(original))
         was_empty = (
             not original["spec"].get("volumeName")
             or Omission(claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped

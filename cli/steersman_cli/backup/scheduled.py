@@ -39,11 +39,12 @@ from steersman_cli.backup import catalog, ownership, pruning, room
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.noderecovery.job import StepReporter, recover
 from steersman_cli.backup.restic import BackupError, Restic
-from steersman_cli.backup.selection import OPT_OUT, label
+from steersman_cli.backup.selection import label
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.backupjob import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
+from steersman_common.backups import OPT_OUT
 
 NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member
@@ -206,12 +207,14 @@ def _back_up(
     reporter.warnings += [
         f"{label(volume.name, volume.claim)} was copied while it was in use: {volume.live_reason}"
         for volume in manifest.volumes
-        if volume.live_reason
+        if volume.live_reason and not volume.live_accepted
     ]
     _verify(restic, manifest.id, reporter, manifest.status)
     reporter.begin("pruning old backups")
     try:
-        pruning.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False, verified=manifest.id)
+        pruning.prune(
+            restic, status.schedule.keep, SystemClock().now(), dry_run=False, current={}, verified=manifest.id
+        )
     except BackupError as error:
         result.prune_error = str(error)
     if manifest.failed:

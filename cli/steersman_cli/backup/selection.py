@@ -6,14 +6,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
+from steersman_common.backups import OPT_OUT
+from steersman_common.localvolumes import JOURNAL
 from steersman_common.references import claim_names
 from steersman_common.volumedata import SWAPPING, State, awaited_backup, is_provisioned, volume_state
 from steersman_common.volumelisting import MISSING, Volume, compare
 
-OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
 NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
 
 
@@ -47,6 +48,11 @@ def label(name: str, claim: str) -> str:
 
 def claim_key(claim: Document) -> str:
     return f"{claim['metadata']['namespace']}/{claim['metadata']['name']}"
+
+
+def bound_claim(volume: Volume) -> str:
+    """The claim through which pods can use a volume, or "". A claim with a released volume's name has other data."""
+    return "" if volume_state(volume.document) == State.RELEASED else volume.claim
 
 
 def is_opted_out(claim: Document) -> bool:
@@ -85,12 +91,12 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
             selection.skipped.append(Omission(label(volume.name, ""), reason))
         elif volume.claim in opted_out and not is_released:
             selection.skipped.append(Omission(subject, f'it has the annotation {OPT_OUT}: "false"'))
+        elif volume.is_being_deleted and volume.name not in swapping:
+            continue
         elif volume.status == MISSING:
             selection.failed.append(Omission(subject, "its data is missing; see `steer volume list`"))
         elif volume.name in swapping:
             selection.failed.append(Omission(subject, "its restore has not finished. Repeat the restore"))
-        elif volume.is_being_deleted:
-            continue
         elif node not in ready:
             selection.failed.append(Omission(subject, f"{node} is not Ready" if node else "no node is Ready"))
         else:
@@ -138,7 +144,13 @@ def _add(groups: list[Group], new: Group) -> None:
 def _foreign_volumes(documents: Sequence[Document]) -> Iterator[tuple[str, Omission]]:
     """The PersistentVolumes that a backup cannot read, by name."""
     for document in documents:
-        if not is_provisioned(document):
+        if JOURNAL in annotations_of(document):
+            name = document["metadata"]["name"]
+            yield (
+                name,
+                Omission(label(name, ""), "it is only the journal of a move. If that was interrupted, repeat it"),
+            )
+        elif not is_provisioned(document):
             spec = document["spec"]
             claim = f"{spec['claimRef']['namespace']}/{spec['claimRef']['name']}" if "claimRef" in spec else ""
             source = next((source for source in ("hostPath", "local", "nfs") if source in spec), "non-local")

@@ -1,24 +1,32 @@
-"""Finds the saved data for a volume or claim.
+"""Finds the saved data for a volume or claim, and tells the user which copy that is.
 
-An item that a partial backup failed to save is restored from the newest older backup that has it. If there is no such
-backup, or the user named the backup or asked to overwrite data, the item is reported as failed.
+Unless the user named a backup, `choice` picks among all backups. So a claim comes from an older backup if the latest
+failed to save it, or has only a live copy. Existing data is never overwritten from another backup than the given one:
+the restore fails instead, and names the commands.
 """
 
 from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from functools import cached_property
 from itertools import takewhile
 from typing import Final
 
+import msgspec
+
 from steersman.document import Document
-from steersman_cli.backup import catalog
-from steersman_cli.backup.catalog import SavedVolume
+from steersman_cli.backup import catalog, choice
+from steersman_cli.backup.catalog import Backup, SavedVolume
+from steersman_cli.backup.choice import Choice, describe
 from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.history import History, copies_in, saved_volume
+from steersman_cli.backup.holders import holder_of
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
+from steersman_common.savedcopies import Holder, SavedCopy, newest, newest_consistent
 from steersman_common.shell import shell_command
-from steersman_common.volumedata import awaited_backup, data_id, is_provisioned
+from steersman_common.volumedata import awaited_backup, is_provisioned
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 
@@ -31,40 +39,159 @@ def claim_label(claim: Document) -> str:
     return label("", claim_key(claim))
 
 
+def _claim_for(volume: Document, namespace: str, name: str) -> Document:
+    spec = volume["spec"]
+    request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
+    request |= {"volumeName": volume["metadata"]["name"], "resources": {"requests": spec["capacity"]}}
+    metadata = {"name": name, "namespace": namespace, "uid": ""}
+    return {"apiVersion": "v1", "kind": CLAIM_KIND, "metadata": metadata, "spec": request}
+
+
+def saved_claim(backup: Backup, saved: SavedVolume) -> Document:
+    """The claim of a saved volume. If it had been deleted, build one."""
+    for claim in of_kind(backup.objects, CLAIM_KIND):
+        if claim_key(claim) == saved.claim and claim["spec"].get("volumeName") == saved.name:
+            return claim
+    namespace, _, name = saved.claim.partition("/")
+    return _claim_for(backup.document_of(saved), namespace, name)
+
+
+class UsedCopy(msgspec.Struct, frozen=True):
+    """The copy that a restore chose for a volume."""
+
+    claim: str
+    volume: str
+    backup: str
+    time: str
+    consistent: bool
+
+
 class Sources:
-    """The data that a restore from one backup can use. A source is a saved volume, with the restorer of its backup."""
+    """The data that a restore from one backup can use. A source is a saved volume, with the restorer of its backup.
+
+    Attributes:
+        used: the copies that have been chosen so far.
+    """
 
     def __init__(self, volumes: VolumeRestorer) -> None:
         self._volumes, self._backup, self._progress = volumes, volumes.backup, volumes.progress
+        self._warnings: set[str] = set()
+        self.used: list[UsedCopy] = []
 
-    async def of_volume(self, volume: str, what: str) -> tuple[VolumeRestorer, SavedVolume] | None:
-        """Find a volume's data in this backup or, if saving it failed, in an older backup.
+    @cached_property
+    def _history(self) -> History:
+        """The backups of the same cluster. Reading them blocks."""
+        try:
+            history = History.read(self._backup.restic)
+        except BackupError as error:  # an intact backup must be restorable from a damaged repository
+            self._warn(f"the other backups cannot be searched: {error}")
+            return History(self._backup.restic, [], [])
+        return history.of_cluster(self._backup.manifest.cluster_uid or catalog.cluster_uid(self._backup.objects))
+
+    @cached_property
+    def _copies(self) -> list[SavedCopy]:
+        """The copies in this backup and in older ones."""
+        older = takewhile(lambda entry: entry.summary.id != self._backup.manifest.id, self._history.entries)
+        return [*(copy for entry in older for copy in entry.copies), *copies_in(self._backup)]
+
+    @property
+    def _may_use_older(self) -> bool:
+        return self._backup.is_default and not self._volumes.overwrite
+
+    def _warn(self, message: str) -> None:
+        if message not in self._warnings:
+            self._warnings.add(message)
+            self._progress.warn(message)
+
+    def _command(self, copy: SavedCopy, into: str = "") -> str:
+        return choice.restore_command(copy, self._history.copies or self._copies, into)
+
+    async def _choose(self, holder: Holder) -> Choice:
+        return await asyncio.to_thread(lambda: choice.choose(self._copies, holder))
+
+    def _holder(self, volume: str, claim: str) -> Holder:
+        """A volume as it was when the backup was made. It has no data ID if it did not exist."""
+        documents = of_kind(self._backup.objects, "PersistentVolume")
+        document = next((each for each in documents if each["metadata"]["name"] == volume), None)
+        return holder_of(document) if document else Holder(claim, "", volume)
+
+    async def _use(self, chosen: Choice, what: str) -> tuple[VolumeRestorer, SavedVolume]:
+        copy, volumes = chosen.copy, self._volumes
+        assert copy is not None
+        if copy.backup != self._backup.manifest.id:
+            volumes = replace(volumes, backup=await asyncio.to_thread(self._history.open, copy.backup))
+            self._warn(f"using the older {describe(copy)}, for {what}")
+        if copy.claim and what != label(copy.volume, copy.claim):
+            self._warn(f"the data of {what} was saved as claim {copy.claim}")
+        for warning in choice.warnings(chosen, self._history.copies or self._copies, what):
+            self._warn(warning)
+        if (used := UsedCopy(copy.claim, copy.volume, copy.backup, copy.time, copy.is_consistent)) not in self.used:
+            self.used.append(used)
+        return volumes, saved_volume(volumes.backup, copy)
+
+    async def of_volume(self, volume: str, what: str, claim: str = "") -> tuple[VolumeRestorer, SavedVolume] | None:
+        """Find the data that a volume had when this backup was made.
 
         Returns None if the backup did not try to save the volume. Raises BackupError.
         """
         manifest = self._backup.manifest
         if saved := manifest.volume(volume):
-            return self._volumes, saved
+            return await self._of_saved(saved)
         failure = next((entry for entry in manifest.failed if entry.what == what), None)
         if failure is None or self.is_foreign(volume):
             return None
-        candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
-        older = await asyncio.to_thread(next, candidates, None)
+        holder = self._holder(volume, claim)
+        chosen = await self._choose(holder)
         problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
-        if older is None or (saved := older.manifest.volume(volume)) is None:
+        if chosen.copy is None and chosen.other_data:
+            raise UnsavedError(f"{problem}. An older backup has other data: {self._command(chosen.other_data[0])}")
+        if chosen.copy is None:
             raise UnsavedError(f"{problem}, and no older backup has its data")
-        is_same_data = self._data_id(volume) in ("", data_id(older.document_of(saved)))
-        if not self._backup.is_default or self._volumes.overwrite or not is_same_data:
-            scope = f"claim={saved.claim}" if saved.claim else "all"
-            command = shell_command("steer backup restore {} --{}", older.manifest.id, scope)
-            raise UnsavedError(f"{problem}. An older backup has {'it' if is_same_data else 'other data'}: {command}")
-        self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
-        return replace(self._volumes, backup=older), saved
+        if self._is_of_other_claim(chosen.copy, holder):
+            command = self._command(chosen.copy, holder.claim)
+            raise UnsavedError(
+                f"{problem}. Its data was saved only as claim {chosen.copy.claim}, which may have changed since the two "
+                f"were the same: {command}"
+            )
+        if not self._may_use_older:
+            into = holder.claim if holder.claim != chosen.copy.claim else ""
+            raise UnsavedError(f"{problem}. An older backup has it: {self._command(chosen.copy, into)}")
+        return await self._use(chosen, what)
 
-    def _data_id(self, volume: str) -> str:
-        """The ID of the data that a volume had when the backup was made; "" if it did not exist."""
-        documents = of_kind(self._backup.objects, "PersistentVolume")
-        return next((data_id(each) for each in documents if each["metadata"]["name"] == volume), "")
+    def _is_of_other_claim(self, copy: SavedCopy, holder: Holder) -> bool:
+        """Whether a copy is of another claim that exists beside the holder."""
+        if copy.claim == holder.claim or holder.owns(copy):
+            return False
+        return copy.claim in map(claim_key, of_kind(self._backup.objects, CLAIM_KIND))
+
+    async def _of_saved(self, saved: SavedVolume) -> tuple[VolumeRestorer, SavedVolume]:
+        """Choose between this backup's copy of a volume and an older, consistent one. Raises BackupError."""
+        holder, what = self._holder(saved.name, saved.claim), label(saved.name, saved.claim)
+        chosen = await self._choose(holder)
+        own = next(copy for copy in reversed(self._copies) if copy.volume == saved.name)
+        if chosen.copy is None or chosen.copy.backup == own.backup or not self._backup.is_default:
+            consistent = newest_consistent(filter(holder.owns, self._history.copies))
+            return await self._use(Choice(own, own, consistent, chosen.other_data), what)
+        if self._volumes.overwrite:
+            raise BackupError(
+                f"the latest backup has a live copy of {what}, whose files may not match each other, so give the ID of "
+                f"a backup: {chosen.copy.backup}, made at {chosen.copy.time}, for the newest consistent copy, or "
+                f"{own.backup} for the live copy"
+            )
+        return await self._use(chosen, what)
+
+    async def of_name(self, claim: str) -> tuple[VolumeRestorer, SavedVolume] | None:
+        """Find in older backups the data of a claim that this backup did not try to save."""
+        chosen = await self._choose(Holder(claim))
+        if not self._may_use_older or chosen.copy is None:
+            return None
+        self._warn(f"backup {self._backup.manifest.id} has no data of claim {claim}")
+        return await self._use(chosen, label("", claim))
+
+    async def warn_of_older_data(self, claim: str) -> None:
+        """Name the older backup with the data of a claim that is restored without any."""
+        if copy := (await self._choose(Holder(claim))).copy:
+            self._warn(f"claim {claim} has data in the older {describe(copy)}: {self._command(copy)}")
 
     def is_foreign(self, volume: str) -> bool:
         """Whether a volume is one that no backup can read, because the cluster did not provision it."""
@@ -75,18 +202,16 @@ class Sources:
         volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)
         if awaited and not self._backup.manifest.volume(volume):
             return await self._awaited(claim_key(claim), awaited)
-        return await self.of_volume(volume, claim_label(claim)) if volume else None
+        return await self.of_volume(volume, claim_label(claim), claim_key(claim)) if volume else None
 
     async def _awaited(self, key: str, awaited: str) -> tuple[VolumeRestorer, SavedVolume]:
         """Find the data of a claim that was itself being restored when this backup was made. Raises BackupError."""
-        if self._backup.is_default and not self._volumes.overwrite:
-            candidates = (
-                backup for backup in self._backup.older(catalog.CLUSTER_FILE) if backup.manifest.id == awaited
-            )
-            older = await asyncio.to_thread(next, candidates, None)
-            if older and len(saved := [volume for volume in older.manifest.volumes if volume.claim == key]) == 1:
-                self._progress.warn(f"using the older backup {awaited}, made at {older.manifest.time}, for claim {key}")
-                return replace(self._volumes, backup=older), saved[0]
+        copies = await asyncio.to_thread(lambda: [copy for copy in self._copies if copy.claim == key])
+        matches = [copy for copy in copies if copy.backup == awaited and copy.is_restorable]
+        if self._may_use_older and len(matches) == 1:
+            (copy,) = matches
+            consistent = newest_consistent(each for each in copies if each.data_id == copy.data_id)
+            return await self._use(Choice(copy, copy, consistent, ()), label("", key))
         raise UnsavedError(
             f"claim {key} was still being restored when backup {self._backup.manifest.id} was made{self.other_backup(key)}"
         )
@@ -97,41 +222,30 @@ class Sources:
         return [v for v in self._backup.manifest.volumes if v.claim.startswith(f"{namespace}/") and v.name not in bound]
 
     def released_claim(self, namespace: str, name: str) -> Document | None:
-        """Build a claim for the released volume that has this name, or whose claim had it. Raises BackupError."""
-        matches = [saved for saved in self.released(namespace) if name in (saved.name, saved.claim.partition("/")[2])]
+        """Build a claim for the released volume whose claim had this name, or for the volume of this name.
+
+        Raises BackupError.
+        """
+        matches = [saved for saved in self.released(namespace) if name == saved.claim.partition("/")[2]]
+        if (saved := self._backup.manifest.volume(name)) and saved.claim.startswith(f"{namespace}/"):
+            matches = [saved]
         if len(matches) > 1:
             choices = " or ".join(f"{namespace}/{saved.name}" for saved in matches)
             raise BackupError(f"the backup has several released volumes of that claim: give {choices} to --claim")
-        if not matches:
-            return None
-        spec = self._backup.document_of(matches[0])["spec"]
-        request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
-        request |= {"volumeName": matches[0].name, "resources": {"requests": spec["capacity"]}}
-        metadata = {"name": name, "namespace": namespace, "uid": ""}
-        return {"apiVersion": "v1", "kind": CLAIM_KIND, "metadata": metadata, "spec": request}
+        return _claim_for(self._backup.document_of(matches[0]), namespace, name) if matches else None
 
     def other_backup(self, claim: str, into: str = "") -> str:
-        """Return a hint for an error message that names the newest backup with this claim, or ""."""
-        restic = self._backup.restic
-        tags = {tag for snapshot in restic.snapshots(f"claim={claim}") for tag in snapshot["tags"]}
-        candidates = [
-            backup.id
-            for backup in catalog.summaries(restic.snapshots(catalog.TAG))
-            if f"backup={backup.id}" in tags and backup.cluster == self._backup.manifest.cluster
-        ]
-        if not candidates:
-            return ""
-        command = shell_command(
-            "steer backup restore {} --claim {} --into={}", candidates[-1], claim, [into] if into else []
-        )
-        return f". The newest backup with that claim is {candidates[-1]}: {command}"
+        """Return a hint for an error message that names the backup to restore this claim from, or ""."""
+        copy = choice.choose(self._history.copies, Holder(claim)).copy
+        return f". That claim is in {describe(copy)}: {self._command(copy, into)}" if copy else ""
 
-    def older_backups(self) -> str:
-        """Return a hint for an error message if the cluster has older backups, or ""."""
-        manifest = self._backup.manifest
-        backups = catalog.summaries(self._backup.restic.snapshots(catalog.TAG))
-        older = takewhile(lambda backup: backup.id != manifest.id, backups)
-        if any(backup.cluster == manifest.cluster for backup in older):
+    def older_backups(self, namespace: str) -> str:
+        """Return a hint for an error message if other backups may have a namespace, or ""."""
+        copies = (copy for copy in self._history.copies if copy.is_restorable)
+        if copy := newest(copy for copy in copies if copy.claim.startswith(f"{namespace}/")):
+            command = shell_command("steer backup restore {} --namespace={}", copy.backup, namespace)
+            return f". The newest backup with data of that namespace is {copy.backup}: {command}"
+        if self._history.entries and self._history.entries[0].summary.id != self._backup.manifest.id:
             return ". If the namespace was deleted before this backup, choose an older one from `steer backup list`"
         return ""
 

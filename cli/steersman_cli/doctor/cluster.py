@@ -22,12 +22,13 @@ from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.transport import GrpcTransport
 from steersman.types import Namespace, Node
+from steersman.types.storage import PersistentVolumeClaim
 from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
 from steersman_cli.doctor import endpoints, proxies
 from steersman_cli.doctor.endpoints import Endpoint
 from steersman_common import newdefaults
-from steersman_common.backups import schedule_problem
+from steersman_common.backups import live_copy_problem, schedule_problem
 from steersman_common.checks import certificates, health
 from steersman_common.checks.certificates import Certificate
 from steersman_common.checks.findings import Finding, Status, error, ok, skipped, warning
@@ -103,6 +104,7 @@ async def check(
             _attempt("members", _members(client)),
             _attempt("nodes", _nodes(client)),
             _attempt("backups", _backup_schedule(client, clock)),
+            _attempt("backups", _live_copies(client)),
             _attempt("defaults", _defaults(client)),
         )
     return findings + [finding for answer in answers for finding in answer]
@@ -180,6 +182,14 @@ async def _backup_schedule(client: AsyncClient, clock: Clock) -> list[Finding]:
     if not status.last_success:
         return [skipped("backups", "the first scheduled backup has not finished yet")]
     return [ok("backups", f"the last scheduled backup was verified at {status.last_success}")]
+
+
+async def _live_copies(client: AsyncClient) -> list[Finding]:
+    findings = []
+    for claim in await client.list(PersistentVolumeClaim, "", timeout=LIST_TIMEOUT_S):
+        if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
+            findings.append(warning("backups", problem.message, problem.fix))
+    return findings
 
 
 async def _defaults(client: AsyncClient) -> list[Finding]:

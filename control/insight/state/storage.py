@@ -20,7 +20,8 @@ from control.insight.state.families import (
     time,
 )
 from steersman import quantity
-from steersman.document import Document
+from steersman.document import Document, annotations_of
+from steersman_common.backups import unaccepted_live_copy
 
 
 def _claim_info(document: Document) -> Labels:
@@ -37,6 +38,10 @@ def _requested_storage(document: Document) -> Iterable[Sample]:
     return (({}, float(quantity.parse(size))),) if size else ()
 
 
+def _live_copy(document: Document) -> Iterable[Sample]:
+    return (({}, 1.0),) if unaccepted_live_copy(annotations_of(document)) else ()
+
+
 CLAIMS: Final = KindFamilies(
     "PersistentVolumeClaim",
     named("persistentvolumeclaim"),
@@ -49,6 +54,8 @@ CLAIMS: Final = KindFamilies(
         Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Requested storage in bytes.", _requested_storage),
         Family("kube_persistentvolumeclaim_access_mode", "Access modes of the claim.",
                lambda d: (({"access_mode": mode}, 1.0) for mode in d["spec"].get("accessModes") or ())),
+        Family("steersman_persistentvolumeclaim_live_backup",
+               "1 if the claim's last backup is a live copy, and the claim does not accept live copies.", _live_copy),
     ),
 )  # fmt: skip
 

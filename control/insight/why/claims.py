@@ -28,6 +28,7 @@ from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.backups import live_copy_problem
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.localvolumes import (
@@ -116,7 +117,7 @@ def _only_node(volume: PersistentVolume) -> str:
 
 
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
-    """Explain a claim's binding and any lack of space."""
+    """Explain a claim's binding, any lack of space, and a live copy in its last backup."""
     yield from _binding(view, claim)
     for condition in claim.status.conditions:
         if condition.type == OTHER_COPY_FOUND:
@@ -131,6 +132,8 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
         has_room = shortage.grade is Grade.WRONG and capacity.used_percent(view, claim) < 100
         yield replace(shortage, grade=Grade.NOTE) if has_room else shortage
+    if problem := live_copy_problem(claim.namespace, claim.name, claim.metadata.annotations):
+        yield note("has no consistent copy in the last backup", problem.message, problem.fix)
 
 
 def _dead_node(view: View, claim: PersistentVolumeClaim) -> str:

@@ -178,6 +178,20 @@ groups:
             A backup, its verification or pruning failed, or the schedule is suspended after a restore.
             `steer backup schedule status` shows the error.
 
+      - alert: SteersmanBackupNotConsistent
+        expr: max by (namespace, persistentvolumeclaim) (steersman_persistentvolumeclaim_live_backup) == 1
+        for: 5m
+        labels:
+          severity: warning
+          rank: "3"
+          object: "pvc/{{ $labels.persistentvolumeclaim }}"
+          command: "steer why -n {{ $labels.namespace }} pvc/{{ $labels.persistentvolumeclaim }}"
+        annotations:
+          summary: "The last backup of claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is a live copy"
+          description: >-
+            Pods could write while the claim was copied, so a database that is restored from that copy may lack rows.
+            `steer why` names the cause. To accept live copies, annotate the claim with steersman.io/backup-accept-live=true.
+
       # A new cluster has a day for its first backup.
       - alert: SteersmanNoBackup
         expr: |

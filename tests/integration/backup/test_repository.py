@@ -21,6 +21,7 @@ from steersman.clock import SystemClock, rfc3339
 from steersman_cli.backup import catalog, pruning, restore
 from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup import scheduled as job
+from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.interruptions import Scenario, interrupt_each_step, run
 from tests.support.patience import wait_until
@@ -107,9 +108,9 @@ def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_n
     tags = (f"time={truncated.time}", "status=Complete", "volumes=0", "size=90000")
     with catalog.writing(restic, truncated, catalog.CLUSTER_FILE, PROGRESS, *tags) as writer:
         writer.write(bytes(65536))
-    assert pruning.prune(restic, 1, NOW, dry_run=True) == []
+    assert pruning.prune(restic, 1, NOW, dry_run=True, current={}) == []
     assert catalog.open_backup(restic, "latest").manifest.id == good.id
-    assert [backup.status for backup in catalog.list_backups(restic)] == ["Complete", "Damaged", "Damaged"]
+    assert [backup.status for backup in catalog.inventory(restic)[1]] == ["Complete", "Damaged", "Damaged"]
 
 
 def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_backups(restic: Restic) -> None:
@@ -119,7 +120,7 @@ def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_ba
     lost.volumes, replacement.cluster_uid = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)], "second"
     for manifest in (lost, replacement):
         catalog.finish(restic, manifest, FILES, PROGRESS)
-    assert pruning.prune(restic, 1, NOW, dry_run=True) == []
+    assert pruning.prune(restic, 1, NOW, dry_run=True, current={}) == []
     with pytest.raises(BackupError, match=lost.id):
         catalog.open_backup(restic, "latest")
 
@@ -139,10 +140,10 @@ def test_damage_fails_verification_and_stops_pruning(restic: Restic) -> None:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     assert "images.tar" in [damage.what for damage in catalog.verify(catalog.open_backup(restic, "latest"), PROGRESS)]
     with pytest.raises(BackupError, match="No backup was deleted"):
-        pruning.prune(restic, 1, NOW, dry_run=False)
+        pruning.prune(restic, 1, NOW, dry_run=False, current={})
     pack.unlink()
     with pytest.raises(BackupError, match="No backup was deleted"):
-        pruning.prune(restic, 1, NOW, dry_run=False)
+        pruning.prune(restic, 1, NOW, dry_run=False, current={})
     assert is_readable(restic, old.id)
 
 
@@ -177,7 +178,7 @@ def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path
         (disk / "filler").unlink()
         with pytest.raises(BackupError, match=r"no space left.*steer backup prune"):
             save(restic, 3, 1 << 20)
-        assert pruning.prune(restic, 1, NOW, dry_run=False) == [old.id]
+        assert pruning.prune(restic, 1, NOW, dry_run=False, current={}) == [old.id]
         assert is_readable(restic, save(restic, 3, 1 << 20).id)
     finally:
         subprocess.run(["umount", disk], check=True)
@@ -270,8 +271,8 @@ def check_as_the_member(repository: str) -> None:
 
 def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
     ahead, right, behind = (save(restic, hours).id for hours in (50_000, 1, -50_000))
-    assert [backup.id for backup in catalog.list_backups(restic)] == [ahead, right, behind]
-    assert pruning.prune(restic, 2, NOW, dry_run=True) == [ahead]
+    assert [backup.id for backup in catalog.inventory(restic)[1]] == [ahead, right, behind]
+    assert pruning.prune(restic, 2, NOW, dry_run=True, current={}) == [ahead]
 
 
 @pytest.mark.parametrize("first_volume", ["pvc", "before-the-claim-was-recreated"])
@@ -289,7 +290,7 @@ def test_the_last_copy_of_a_claim_is_read_before_an_older_one_is_pruned(restic: 
     with largest_pack(restic).open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     with pytest.raises(BackupError, match="No backup was deleted"):
-        pruning.prune(restic, 1, NOW, dry_run=False, claims={"first": [claim]})
+        pruning.prune(restic, 1, NOW, dry_run=False, current={"first": Storage([claim])}, deleted_period_s=0)
 
 
 def test_an_ssh_failure_without_a_message_says_what_to_check(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman.types import Node
-from steersman_cli.backup import catalog, room
+from steersman_cli.backup import catalog, erasure, room
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
 from steersman_common import conditionfields, mountpoints
 from steersman_common.room import DiskFloor, DiskFloors, disk_id
@@ -80,7 +80,7 @@ async def test_pruning_a_low_disk_neither_caches_nor_repacks(
     monkeypatch.setattr(room, "list_trash", AsyncMock(return_value=[]))
     warnings: list[str] = []
     restic = Restic(str(tmp_path / "repository"), warn=warnings.append)
-    (await room.guarded(cluster((tmp_path, spare)), restic, uploads=False)).prune()
+    erasure.free_space(await room.guarded(cluster((tmp_path, spare)), restic, uploads=False))
     assert (tmp_path / "cache").exists() != is_low
     assert len(warnings) == (2 if is_low else 0)
 

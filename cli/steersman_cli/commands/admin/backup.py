@@ -18,12 +18,13 @@ import msgspec
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
-from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_cli.backup import catalog, pruning, room
+from steersman_cli.backup import catalog, listing, pruning, room
 from steersman_cli.backup import restore as restoring
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
+from steersman_cli.backup.history import History
+from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import label
 from steersman_cli.commands.admin.backupschedule import schedule
@@ -42,6 +43,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.transfer import format_size
+from steersman_common.gate.pruning import DELETED_PERIOD_S
 from steersman_common.shell import shell_command
 
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
@@ -118,31 +120,43 @@ def _check_new_name(into: str, *, of_claim: bool) -> None:
         )
 
 
-def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[Document]] | None:
-    """The claims of the configured cluster under its UID, if there is such a cluster. None if it does not respond."""
+def _current_storage(session: Session, progress: TransferProgress) -> dict[str, Storage] | None:
+    """The storage of the configured cluster under its UID, if there is such a cluster. None if it does not respond."""
 
-    async def read(client: AsyncClient) -> dict[str, list[Document]]:
+    async def read(client: AsyncClient) -> dict[str, Storage]:
         async with asyncio.timeout(CLAIMS_TIMEOUT_S):
             uid = (await client.get("namespaces", "kube-system"))["metadata"]["uid"]
-            return {uid: list(await client.list("persistentvolumeclaims", ""))}
+            return {uid: await Storage.of_cluster(client)}
 
     try:
         return session.run(read)
     except ConfigError:
         return {}
     except (ApiError, OSError):
-        progress.warn("the cluster's claims cannot be read, so the last copy of every claim is kept")
+        progress.warn("the cluster's claims, volumes or trash cannot be read, so the last copy of all data is kept")
         return None
 
 
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
     print_warnings(f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped)
+    _warn_of_live_copies(manifest)
+
+
+def _warn_of_live_copies(manifest: catalog.Manifest) -> None:
     print_warnings(
         f"{label(volume.name, volume.claim)} was copied while it was in use, so its files may not match each other: "
         f"{volume.live_reason}"
         for volume in manifest.volumes
-        if volume.live_reason
+        if volume.live_reason and not volume.live_accepted
     )
+
+
+def _live_copies(manifest: catalog.Manifest) -> int:
+    return sum(bool(volume.live_reason) for volume in manifest.volumes)
+
+
+def _manifest_data(manifest: catalog.Manifest) -> dict[str, Any]:
+    return {**msgspec.to_builtins(manifest), "status": manifest.status, "consistent": not _live_copies(manifest)}
 
 
 @click.group()
@@ -191,8 +205,10 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
         )
     _warn_of_gaps(manifest)
     contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {format_size(added)}"
+    if live := _live_copies(manifest):
+        contents += f", live copies: {live}"
     text = f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})"
-    print_outcome(output, {**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added}, text)
+    print_outcome(output, {**_manifest_data(manifest), "addedBytes": added}, text)
     _fail_with(manifest.failed, "failed")
 
 
@@ -201,17 +217,19 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
 def list_(output: str, **repository: Any) -> None:
     """List the backups in a repository, oldest first. This needs no cluster.
 
+    The status Live means that everything was saved, but some claims were copied while pods could write to them. In
+    JSON and YAML, such a backup has the status Complete, and "consistent" is false.
+
     \b
     Examples:
       steer backup list --repo /mnt/backups
     """
     with open_repository(**repository) as (restic, _):
-        backups = catalog.list_backups(restic)
+        entries = History.read(restic).entries
     if output in DATA_FORMATS:
-        print_data(output, {"backups": msgspec.to_builtins(backups)})
-    elif backups:
-        rows = [(b.id, b.cluster, b.time, b.status, str(b.volumes), format_size(b.size)) for b in backups]
-        print_rows([("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE"), *rows])
+        print_data(output, {"backups": [listing.as_data(entry) for entry in entries]})
+    elif entries:
+        print_rows([listing.HEADER, *map(listing.as_row, entries)])
     else:
         click.echo("No backups found.", err=True)
 
@@ -234,11 +252,9 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
     manifest = opened.manifest
     _warn_of_gaps(manifest)
     text = f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
-    print_outcome(
-        output,
-        {**msgspec.to_builtins(manifest), "status": manifest.status, "damaged": msgspec.to_builtins(damaged)},
-        text,
-    )
+    if live := _live_copies(manifest):
+        text += f" (live copies: {live})"
+    print_outcome(output, {**_manifest_data(manifest), "damaged": msgspec.to_builtins(damaged)}, text)
     _fail_with(damaged, "failed the check")
     _fail_with(manifest.failed, "failed when the backup was made")
 
@@ -285,8 +301,9 @@ def restore(
     --namespace NAME (or -n) restores that namespace: its objects, its claims with their data, and the images that it
     uses. Together with --claim, it only names the claim's namespace.
 
-    Objects that exist are never changed, and existing data is replaced only with --overwrite. If the latest backup is
-    partial, the volumes and images that it lacks come from older backups.
+    Objects that exist are never changed, and existing data is replaced only with --overwrite. Without BACKUP, what the
+    latest backup lacks comes from older backups. So does a claim that has a live copy there, and a consistent copy in an
+    older one, unless its volume is shared or it accepts live copies. Warnings name the copies.
 
     A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
     are suspended.
@@ -329,6 +346,8 @@ def restore(
                     return await restorer.claim(namespace or session.namespace, name, into)
                 return await (restorer.everything() if everything else restorer.namespace(session.namespace, into))
 
+        if control_plane:
+            _warn_of_live_copies(manifest)
         outcome = restoring.control_plane(opened, control_plane) if control_plane else session.run(into_cluster)
     if output in DATA_FORMATS:
         print_data(output, msgspec.to_builtins(outcome))
@@ -339,6 +358,7 @@ def restore(
         ):
             print_line(line)
         if control_plane:
+            needs_older = manifest.failed or _live_copies(manifest)
             click.echo(
                 "Next steps:\n"
                 "1. Start a control plane from these files. For machines, see docs/operating/restore-cluster.md. For a lab, add\n"
@@ -346,7 +366,7 @@ def restore(
                 f"     steer lab up --restore {shlex.quote(str(control_plane))}\n"
                 "2. Delete the nodes that will not come back: steer delete node NAME\n"
                 f"3. Restore the images and volumes: "
-                f"{shell_command('steer backup restore {} --all', backup_id if manifest.failed else manifest.id)}\n"
+                f"{shell_command('steer backup restore {} --all', backup_id if needs_older else manifest.id)}\n"
                 f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )
@@ -355,14 +375,20 @@ def restore(
 
 @backup.command()
 @click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
+@duration_option(
+    "--keep-deleted",
+    default=f"{DELETED_PERIOD_S // 3600}h",
+    text="How much longer to keep an old backup that has the last copy of deleted data.",
+)
 @dry_run_flag("Only print the backups that would be deleted.")
 @repository_options
 @click.pass_obj
 @on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
-def prune(session: Session, /, keep: int, dry_run: bool, output: str, **repository: Any) -> None:
+def prune(session: Session, /, keep: int, keep_deleted: float, dry_run: bool, output: str, **repository: Any) -> None:
     """Delete old backups and free their space. This needs no cluster.
 
-    The last copy of a claim that still exists or is being restored is always kept.
+    The newest copy and the newest consistent copy of a claim's data are kept while a volume or the trash has that data,
+    even on a dead node. After that, they are kept for --keep-deleted.
 
     \b
     Examples:
@@ -371,9 +397,9 @@ def prune(session: Session, /, keep: int, dry_run: bool, output: str, **reposito
     with open_repository(**repository) as (unguarded, progress):
         restic = _guarded(session, unguarded)
         progress.begin(f"pruning {restic.display_name}")
-        claims = _current_claims(session, progress)
+        current = _current_storage(session, progress)
         deleted = pruning.prune(
-            restic, keep, SystemClock().now(), dry_run=dry_run, claims=claims, claims_unknown=claims is None
+            restic, keep, SystemClock().now(), dry_run=dry_run, current=current, deleted_period_s=keep_deleted
         )
     if output in DATA_FORMATS:
         print_data(output, {"deleted": deleted, "dryRun": dry_run})

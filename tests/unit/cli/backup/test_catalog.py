@@ -9,7 +9,6 @@ import pytest
 
 from steersman_cli.backup import catalog, pruning
 from steersman_cli.backup.restic import BackupError
-from steersman_common.volumedata import DATA_ID
 
 NOW = dt.datetime(2026, 1, 20, tzinfo=dt.UTC)
 
@@ -81,25 +80,9 @@ def test_a_claim_that_always_fails_does_not_fill_the_repository() -> None:
         assert list(doomed) == [f"2026010{day}-000000-prod" for day in days]
 
 
-@pytest.mark.parametrize(("volume", "day"), [("pvc-1", 1), ("pvc-unsaved", 2)])
-def test_a_claim_needs_the_last_copy_of_its_volume_or_else_of_its_name(volume: str, day: int) -> None:
-    stored = [s for n in (1, 2) for s in backup(n, "Complete", "prod", f"pvc-{n}", "claim=shop/data")] + backup(
-        3, saved="x"
-    )
-    claim = {"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": volume}}
-    assert list(pruning.last_copies(stored, catalog.summaries(stored), [claim])) == [f"2026010{day}-000000-prod"]
-
-
-def test_a_claim_needs_the_last_copy_of_its_data_under_any_name() -> None:
-    stored = [*backup(1, "Complete", "prod", "pvc-1", "claim=shop/old", "data=pvc-1"), *backup(2, saved="other")]
-    claim = {"metadata": {"namespace": "shop", "name": "new"}, "spec": {"volumeName": "pvc-2"}}
-    volume = {"metadata": {"name": "pvc-2", "annotations": {DATA_ID: "pvc-1"}}, "spec": {}}
-    assert list(pruning.last_copies(stored, catalog.summaries(stored), [claim], [volume])) == ["20260101-000000-prod"]
-
-
-def test_any_claim_may_need_its_last_copy_if_the_cluster_does_not_respond() -> None:
-    stored = [s for day in (1, 2) for s in backup(day, "Complete", "prod", "pvc-1", "claim=shop/data")] + backup(3)
-    assert list(pruning.last_copies_of_any_claim(stored, catalog.summaries(stored))) == ["20260102-000000-prod"]
+def test_a_backup_whose_tagging_was_interrupted_counts_once() -> None:
+    volume, manifest = backup(2)
+    assert expired(2, backup(1), [volume, manifest, manifest | {"id": "retagged"}]) == set()
 
 
 @pytest.mark.parametrize("status", ["Complete", "Damaged"])

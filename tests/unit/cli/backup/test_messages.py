@@ -12,6 +12,7 @@ import pytest
 
 from steersman_cli import main
 from steersman_cli.backup import catalog, restore
+from steersman_cli.backup.history import Entry, History
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.admin import backup, volume
@@ -23,14 +24,13 @@ from steersman_common.volumelisting import Listing
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
     """Restores from a backup of 2026-01-02. The repository has backups at `times`, which are also their IDs."""
     saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock())
-    volumes = Mock(client=Mock())
+    volumes = Mock(client=Mock(), overwrite=False)
     monkeypatch.setattr(restore, "visible_listing", AsyncMock(return_value=Listing([], {})))
     monkeypatch.setattr(restore, "newer_data", Mock(return_value=[]))
     volumes.backup.manifest = catalog.Manifest("2026-01-02", "prod", "2026-01-02", "0", volumes=[saved])
     volumes.backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
-    volumes.backup.restic.snapshots.return_value = []
-    summaries = [catalog.Summary(time, "prod", time, catalog.COMPLETE, 1, 1, "") for time in times]
-    monkeypatch.setattr(catalog, "summaries", lambda _snapshots: summaries)
+    entries = [Entry(catalog.Summary(time, "prod", time, catalog.COMPLETE, 1, 1, ""), []) for time in times]
+    monkeypatch.setattr(History, "read", lambda restic: History(restic, [], entries))
     return Restorer(volumes, Mock())
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.restore import Restorer
+from steersman_cli.backup.sources import Sources
 from steersman_cli.volumes.recovery import VolumeError
 
 
@@ -36,5 +37,6 @@ async def test_claims_are_released_only_without_a_mix(monkeypatch, passing_check
             await swap
         return succeeds
 
+    monkeypatch.setattr(Sources, "of_volume", AsyncMock(return_value=(volumes, Mock())))
     await Restorer(volumes, Mock())._together([("volume", "claim", {"spec": {}})] * 2, [step])
     assert " ".join(log) == expected

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 from steersman_cli.backup.selection import select_volumes
 from steersman_cli.backup.sources import Sources
+from steersman_common.localvolumes import JOURNAL
 from tests.unit.cli.backup.documents import document, node, volume
 
 
@@ -69,3 +70,18 @@ async def test_a_foreign_volume_makes_a_backup_partial_until_its_claim_is_exclud
     key, value = failed[0].reason.split()[-1].split("=")
     claim["metadata"]["annotations"] = {key: value}
     assert not select_volumes(objects).failed
+
+
+def test_a_deleted_volume_on_a_lost_node_does_not_make_backups_partial() -> None:
+    released = volume("old", "gone") | {"status": {"phase": "Released"}}
+    released["spec"]["persistentVolumeReclaimPolicy"] = "Delete"
+    assert not select_volumes([node("a"), released]).failed
+    released["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+    assert select_volumes([node("a"), released]).failed
+
+
+def test_the_journal_of_a_move_is_called_a_journal() -> None:
+    journal = volume("data-journal")
+    journal["metadata"]["annotations"] = {JOURNAL: "{}"}
+    (skipped,) = select_volumes([node("a"), journal]).skipped
+    assert "journal of a move" in skipped.reason
