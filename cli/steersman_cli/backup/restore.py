@@ -206,7 +206,10 @@ class Restorer:
             elif volume.status == MISSING and not volume.is_being_deleted:
                 advice = f"`{shell_command('steer volume accept-loss {}', volume.name)}` continues with an empty volume"
                 if all(entry.what != subject for entry in manifest.skipped):
-                    raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
+                    hint = await asyncio.to_thread(self._sources.same_data, volume.document)
+                    raise BackupError(
+                        f"its data is missing, and backup {manifest.id} lacks that volume{hint}. {advice}"
+                    )
                 self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
         return source is None or len(self._outcome.failed) == failures
 
@@ -228,9 +231,10 @@ class Restorer:
             omissions = (*manifest.skipped, *manifest.failed)
             reason = next((f" ({entry.reason})" for entry in omissions if entry.what == label("", key)), "")
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
+            _, volume = await verification.claim_and_volume(self._client, namespace, name)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
-                f"{self._sources.other_backup(key, into)}"
+                f"{self._sources.other_backup(key, into) or self._sources.same_data(volume)}"
             )
         into_namespace, _, into_name = (into or name).rpartition("/")
         into_namespace = into_namespace or namespace

@@ -239,6 +239,16 @@ class Sources:
         copy = choice.choose(self._history.copies, Holder(claim)).copy
         return f". That claim is in {describe(copy)}: {self._command(copy, into)}" if copy else ""
 
+    def same_data(self, volume: Document | None) -> str:
+        """Return a hint for an error message that names a copy with a PersistentVolume's data ID, or ""."""
+        if volume is None:
+            return ""
+        holder = holder_of(volume)
+        if (copy := choice.choose(self._history.copies, holder).copy) is None:
+            return ""
+        command = self._command(copy, holder.claim if holder.claim != copy.claim else "")
+        return f". Its data was saved as {label(copy.volume, copy.claim)} in {describe(copy)}: `{command}`"
+
     def older_backups(self, namespace: str) -> str:
         """Return a hint for an error message if other backups may have a namespace, or ""."""
         copies = (copy for copy in self._history.copies if copy.is_restorable)

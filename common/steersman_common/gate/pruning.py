@@ -90,9 +90,13 @@ class Facts:
         return kept
 
     @cached_property
-    def of_existing_data(self) -> dict[SavedCopy, Holder]:
-        """The copies that existing data needs, each with one of its holders."""
-        return {copy: holder for holder in self.holders or () for copy in self._needed_by(holder)}
+    def of_existing_data(self) -> dict[SavedCopy, list[Holder]]:
+        """The copies that existing data needs, each with the holders that need it."""
+        needed = defaultdict[SavedCopy, list[Holder]](list)
+        for holder in self.holders or ():
+            for copy in self._needed_by(holder):
+                needed[copy].append(holder)
+        return dict(needed)
 
     @cached_property
     def of_deleted_data(self) -> list[SavedCopy]:
@@ -141,11 +145,12 @@ class Prune:
             return f"claim {claim} is being restored from it"
         if self.facts.holders is None and self.deleted_data:
             return f"it has the last copy of {self.deleted_data}, which may still exist"
-        needed = {copy: holder for copy, holder in self.facts.of_existing_data.items() if copy.backup == self.backup}
+        needed = [copy for copy in self.facts.of_existing_data if copy.backup == self.backup]
         if not needed:
             return ""
         kind = "consistent copy" if all(copy.is_consistent for copy in needed) else "copy"
-        return f"it has the last {kind} of data that is still in a volume or in the trash ({_listed(list(needed.values()))})"
+        holders = [holder for copy in needed for holder in self.facts.of_existing_data[copy]]
+        return f"it has the last {kind} of data that is still in a volume or in the trash ({_listed(holders)})"
 
 
 def _listed(holders: Sequence[Holder]) -> str:
