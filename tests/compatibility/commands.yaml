@@ -145,6 +145,7 @@ steer backup list -o: {takes: choice, choices: [text, json, yaml], default: text
 steer backup prune: {does: command}
 steer backup prune --dry-run: {takes: nothing}
 steer backup prune --keep: {takes: integer range, required: true}
+steer backup prune --keep-deleted: {takes: duration, default: 720h}
 steer backup prune --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer backup prune --password-file: {takes: file}
 steer backup prune --repo: {takes: text}

@@ -840,6 +840,7 @@ steersman.v1.User.revoked: 2 string
 steersman.v1.UserCertificate.expires: 3 string
 steersman.v1.UserCertificate.groups: 2 repeated string
 steersman.v1.UserCertificate.key: 1 string
+steersman.v1.VolumeEnd.files_changed: 10 bool
 steersman.v1.VolumeEnd.layout: 2 string
 steersman.v1.VolumeEnd.replaced: 3 string
 steersman.v1.VolumeEnd.sha256: 1 string
