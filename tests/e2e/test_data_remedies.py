@@ -215,7 +215,7 @@ def test_missing_data_is_restored_or_given_up(lab: Lab, namespace: str, claim: C
     follow(lab, refusal(lab, "backup", "restore", "--all", *flags), "backup.restore: steer volume accept-loss {}")
     lose(lab, claim)
     output = refusal(lab, "backup", "restore", back_up(lab, flags)["id"], f"--claim={namespace}/{claim.name}", *flags)
-    follow(lab, output, "backup.sources: steer backup restore {} --{}", *flags)
+    follow(lab, output, "backup.choice: steer backup restore {} --{}", *flags)
     assert claim.files(claim.source) == ["rows"]
     follow(lab, lose(lab, claim), "steersman_common.localvolumes: steer volume accept-loss {}")
     start_pod(lab, claim)
@@ -238,9 +238,31 @@ def test_erased_data_comes_from_a_backup(
     assert files(lab, namespace, claim.name) == ["rows"]
     lab.steer("delete", "pvc", claim.name, "-n", namespace)
     back_up(lab, flags)
-    output = refusal(lab, *restore, "--into=old")
-    follow(lab, output, "backup.sources: steer backup restore {} --claim {} --into={}", *flags)
+    assert "using the older backup" in lab.run(*restore, "--into=old").stderr
     assert files(lab, namespace, "old") == ["rows"]
+
+
+def test_a_deleted_namespace_comes_from_an_older_backup(lab: Lab, flags: tuple) -> None:
+    lab.steer("create", "namespace", "deleted")
+    claim = Claim(lab, "deleted")
+    back_up(lab, flags)
+    lab.steer("delete", "namespace", "deleted")
+    back_up(lab, flags)
+    output = refusal(lab, "backup", "restore", "-n", "deleted", *flags)
+    follow(lab, output, "backup.sources: steer backup restore {} --namespace={}", *flags)
+    assert files(lab, "deleted", claim.name) == ["rows"]
+    lab.steer("delete", "namespace", "deleted")
+
+
+def test_a_live_copy_is_reported_until_it_is_accepted(lab: Lab, namespace: str, claim: Claim, flags: tuple) -> None:
+    start_pod(lab, claim)
+    lab.wait_ready(namespace, "user")
+    hook = "pre.hook.backup.velero.io"
+    lab.steer("annotate", "-n", namespace, "pod/user", f"{hook}/command=false", f"{hook}/on-error=Continue")
+    assert not back_up(lab, flags)["consistent"]
+    why = ("why", f"pvc/{claim.name}", "-n", namespace)
+    follow(lab, " ".join(lab.run(*why).stdout.split()), "steersman_common.backups: steer annotate pvc {} {}=true")
+    assert "live copy" not in lab.run(*why).stdout
 
 
 def test_an_administrator_completes_an_undo(lab: Lab, namespace: str, claim: Claim) -> None:

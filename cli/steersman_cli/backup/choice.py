@@ -62,16 +62,12 @@ def describe(copy: SavedCopy) -> str:
 
 def restore_command(copy: SavedCopy, copies: Sequence[SavedCopy], into: str = "") -> str:
     """The command that restores exactly this copy, into its own claim or into the claim `into`."""
-    if not copy.claim:
-        return shell_command("steer backup restore {} --all", copy.backup)
-    namespace, _, name = copy.claim.partition("/")
-    if sum((other.backup, other.claim) == (copy.backup, copy.claim) for other in copies) > 1:
-        return shell_command(
-            "steer backup restore {} --claim={}/{} --into={}", copy.backup, namespace, copy.volume, into or name
-        )
-    return shell_command(
-        "steer backup restore {} --claim={} --into={}", copy.backup, copy.claim, [into] if into else []
-    )
+    source = copy.claim
+    if source and sum((other.backup, other.claim) == (copy.backup, source) for other in copies) > 1:
+        namespace, _, name = source.partition("/")
+        source, into = f"{namespace}/{copy.volume}", into or name
+    flags = [f"claim={source}" if source else "all", *([f"into={into}"] if into else [])]
+    return shell_command("steer backup restore {} --{}", copy.backup, flags)
 
 
 def _how_to_get(copy: SavedCopy, copies: Sequence[SavedCopy]) -> str:
