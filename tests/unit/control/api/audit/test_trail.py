@@ -14,6 +14,7 @@ from control.api.audit.messages import attributes_of
 from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.clock import ManualClock, SeededEntropy
+from steersman.v1 import cluster_pb2
 from steersman.v1 import objects_pb2 as pb
 
 ANN = Caller("ann", frozenset(("dev",)), uid="7", extra={"k": ("v",)})
@@ -124,6 +125,14 @@ def test_grpc_calls_are_logged_like_rest_requests() -> None:
     assert (attributes.verb, attributes.combined) == ("patch", "pods/status")
     ((attributes, _),) = attributes_of("AddMember", None, ANN, REGISTRY)
     assert (attributes.verb, attributes.group, attributes.resource) == ("create", "cluster", "members")
+
+
+def test_a_recovery_is_logged_with_its_node_and_a_plan_as_a_dry_run() -> None:
+    for dry_run in (False, True):
+        request = cluster_pb2.RecoverNodeRequest(node="node-2", dry_run=dry_run)
+        ((attributes, _),) = attributes_of("RecoverNode", request, ANN, REGISTRY)
+        assert (attributes.verb, attributes.resource, attributes.name) == ("create", "noderecoveries", "node-2")
+        assert ("dryRun" in str(attributes)) == dry_run
 
 
 async def test_a_list_that_is_answered_by_a_table_leaves_a_whole_event() -> None:
