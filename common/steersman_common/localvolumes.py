@@ -43,9 +43,6 @@ DATA_UNCONFIRMED: Final = (
 
 CLASS_MISMATCH: Final = "StorageClassMismatch"  # condition of a claim whose class is shared, unlike its volume
 RESIZE_ERROR: Final = "NodeResizeError"  # Kubernetes' condition of a claim, for RESIZE_FAILED
-CLONE_ADVICE: Final = (
-    "To repair it, stop its pods, clone the claim into a new claim of its class (dataSource), and use the new claim"
-)
 
 # Annotation of a migrated volume: the state of the source's files at the copy.
 FINGERPRINT: Final = "steersman.io/source-fingerprint"
@@ -109,15 +106,6 @@ def missing_message(volume: KubeObject, path: PurePath) -> str:
         )
     return (
         f"The volume's data at {path} on {node_of(volume)} is missing: mount the disk that has it, or {_remedy(volume)}"
-    )
-
-
-def shared_image_message(volume: str, node: str) -> str:
-    """Explain a clone that an earlier version has stored as a disk image on shared storage."""
-    return (
-        f"The data of the shared volume {volume} is in a disk image, which only {node} can mount. {CLONE_ADVICE}. "
-        "Files that pods on other nodes have written are not in the image: copy them from the volume's directory on "
-        "such a node before you delete the claim"
     )
 
 

@@ -27,6 +27,9 @@ HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
 OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation that overrides storageClassName
 SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data
+CLONE_ADVICE: Final = (
+    "To repair it, stop its pods, clone the claim into a new claim of its class (dataSource), and use the new claim"
+)
 # Annotations that describe the data on one node, and do not apply after a move.
 NODE_STATE: Final = (
     local.COPY_OF,
@@ -232,11 +235,20 @@ def mismatch(volume: Mapping[str, Any], storage_class: Mapping[str, Any] | None)
     annotations, name = annotations_of(volume), volume["metadata"]["name"]
     node = annotations.get(local.SELECTED_NODE, "its node")
     if "hostPath" in volume["spec"]:
-        return local.shared_image_message(name, node) if annotations.get(local.LAYOUT) == local.IMAGE else ""
+        return shared_image_message(name, node) if annotations.get(local.LAYOUT) == local.IMAGE else ""
     is_built_in = storage_class is not None and storage_class["provisioner"] == local.PROVISIONER
     if storage_class is None or not is_built_in or not settings_of_class(storage_class).is_shared:
         return ""
     return (
         f"The class {storage_class['metadata']['name']} is shared, but the volume {name} is on the disk of {node}, and "
-        f"would be lost with that node. {local.CLONE_ADVICE}"
+        f"would be lost with that node. {CLONE_ADVICE}"
+    )
+
+
+def shared_image_message(volume: str, node: str) -> str:
+    """Explain a clone that an earlier version has stored as a disk image on shared storage."""
+    return (
+        f"The data of the shared volume {volume} is in a disk image, which only {node} can mount. {CLONE_ADVICE}. "
+        "Files that pods on other nodes have written are not in the image: copy them from the volume's directory on "
+        "such a node before you delete the claim"
     )

@@ -117,14 +117,22 @@ def _clone_image(volume: PersistentVolume, original: Path, temporary: Path, note
             copies.copy_image(image, temporary, allowance.check)
         if is_reserved:
             allowance.check(diskimage.file_size(size, formatted=formatted) - temporary.stat().st_blocks * 512)
-        if formatted:
-            diskimage.check_and_grow(temporary, size)
-        else:
-            diskimage.extend(temporary, size, formatted=False)
+        _grow(temporary, size, formatted=formatted)
         if is_reserved:
             allowance.reserve(temporary)
         run("sync", str(temporary))
     temporary.rename(provisioned.image_of(volume))
+
+
+def _grow(image: Path, size: int, *, formatted: bool) -> None:
+    """Give a copied image the clone's size. Raises NoRoomError, so that the source is not frozen again at once."""
+    try:
+        if formatted:
+            diskimage.check_and_grow(image, size)
+        else:
+            diskimage.extend(image, size, formatted=False)
+    except OSError as error:
+        raise NoRoomError(f"the copy cannot get the requested size: {error}") from None
 
 
 def _clone_files(volume: PersistentVolume, original: Path, temporary: Path, notes: Path, allowance: Allowance) -> None:

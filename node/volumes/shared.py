@@ -16,7 +16,8 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.staging import image_at
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
-from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of, shared_image_message
+from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of
+from steersman_common.volumebuilder import shared_image_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:

@@ -595,7 +595,6 @@ steersman.localvolumes: module
 steersman.localvolumes.ACTUAL_CAPACITY: value
 steersman.localvolumes.ADOPTED: value
 steersman.localvolumes.CLASS_MISMATCH: value
-steersman.localvolumes.CLONE_ADVICE: value
 steersman.localvolumes.COPIED_TO: value
 steersman.localvolumes.COPY_OF: value
 steersman.localvolumes.DATA_MISSING: value
@@ -641,7 +640,6 @@ steersman.localvolumes.no_disk_message: '(volume, reason)'
 steersman.localvolumes.node_gone_message: (volume)
 steersman.localvolumes.node_of: (volume)
 steersman.localvolumes.shared_class: ()
-steersman.localvolumes.shared_image_message: '(volume, node)'
 steersman.logs: module
 steersman.logs.LineFormatter: class ()
 steersman.logs.LineFormatter.default_msec_format: value

@@ -278,7 +278,11 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     if is_static:
         cause = f"no available PersistentVolume matches {subject}, and no provisioner creates one"
         return wrong(STATE, cause, "create a matching volume, or use a StorageClass with a provisioner")
-    events = reversed(view.events(claim.uid, claim.namespace))
+    events = list(reversed(view.events(claim.uid, claim.namespace)))
+    if failed := next((event for event in events if event.reason == "CopyFailed"), None):
+        return wrong(STATE, f"{subject} cannot be cloned: {failed.message}", "fix that, and the node tries again")
+    if wait := next((event for event in events if event.reason == "WaitForSharedStorage"), None):
+        return waiting(STATE, f"{subject} is {wait.message}", "if this persists, mount the shared storage on that node")
     if failed := next((event for event in events if event.reason == "ProvisioningFailed"), None):
         return wrong(
             STATE,
