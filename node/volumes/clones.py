@@ -88,7 +88,9 @@ def _copy(
 ) -> None:
     """Fill the temporary volume in the layout of the clone's class, and rename it into place."""
     is_plain = is_unlimited or shared.is_shared(volume) or volume.metadata.annotations.get(SIZE) == WATCHED
-    if provisioned.is_block(volume) or (staging.image_at(original).exists() and not is_plain):
+    image = staging.image_at(original)
+    suits_image = not is_plain and image.exists() and diskimage.can_grow_unmounted(image, provisioned.size_of(volume))
+    if provisioned.is_block(volume) or suits_image:
         _clone_image(volume, original, staging.image_at(temporary), notes, allowance)
         return
     with allowance.enforced():

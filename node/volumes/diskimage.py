@@ -22,6 +22,7 @@ import os
 import shutil
 import stat
 import struct
+import sys
 from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -49,6 +50,8 @@ LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # inodes per block group in images from earlier versions: one per four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
+GROUP_BYTES: Final = 8 * BLOCK * BLOCK  # one block of bitmap describes a block group
+META_BG: Final = 0x10  # ext4 feature: the group descriptors are spread over the file system, and need no reserve
 # The mount options that ext4 shows after an error, depending on the kernel version.
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))
 
@@ -67,6 +70,7 @@ class _Superblock(NamedTuple):
     dense: bool  # it has an inode for each block, so that small files can fill it
     ext4: bool
     errors: int  # since the last full check
+    limit: int  # the size for which it has room for group descriptors, in bytes
 
 
 def unsupported_reason() -> str:
@@ -268,11 +272,25 @@ def _finish(mount_point: Path, *, new: bool) -> None:
         (mount_point / LOST_AND_FOUND).rmdir()
 
 
+def can_grow_unmounted(image: Path, size: int) -> bool:
+    """Whether an unmounted image can safely grow to hold `size` bytes. Raises OSError.
+
+    mkfs reserves group descriptors for about 1,000 times the first size. Beyond that, resize2fs must move data, and
+    version 1.47.0 then fails on small file systems and leaves them damaged.
+    """
+    superblock = _superblock(image)
+    return _with_overhead(size, dense=superblock.dense) <= superblock.limit
+
+
 def check_and_grow(image: Path, size: int) -> None:
     """Check and grow an image that is not in use. Raises GrowthError, OSError."""
     superblock = _superblock(image)
     required_bytes = _with_overhead(size, dense=superblock.dense)
     grows = superblock.size < required_bytes
+    if grows and not can_grow_unmounted(image, size):
+        raise GrowthError(
+            "its file system was created too small for that size, so clone it into a larger claim instead"
+        )
     full_check = grows or superblock.errors > 0
     if full_check or not superblock.clean:
         run("e2fsck", "-p", *(["-f"] if full_check else []), str(image), success_codes=(0, 1))
@@ -338,10 +356,13 @@ def _superblock(image: Path) -> _Superblock:
     (magic, state), (features,) = struct.unpack_from("<HH", raw, 0x38), struct.unpack_from("<I", raw, 0x60)
     (inodes_per_group,) = struct.unpack_from("<I", raw, 0x28)
     (errors,) = struct.unpack_from("<I", raw, 0x194)
+    (reserved_blocks,) = struct.unpack_from("<H", raw, 0xCE)
+    (descriptor_size,) = struct.unpack_from("<H", raw, 0xFE)
     clean = state == CLEAN and not features & RECOVER
-    return _Superblock(
-        int(low | high << 32) * BLOCK, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors
-    )
+    size = int(low | high << 32) * BLOCK
+    bytes_per_block = GROUP_BYTES * BLOCK // (descriptor_size or 32)  # what one block of descriptors covers
+    limit = sys.maxsize if features & META_BG else (-(-size // bytes_per_block) + reserved_blocks) * bytes_per_block
+    return _Superblock(size, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC, errors, limit)
 
 
 def attach(image: Path, *, cancel_detach: bool = False) -> Path:

@@ -75,8 +75,11 @@ def _condition(kind: str, message: str, since: str | None) -> dict[str, Any]:
 
 
 def _reason(kind: str, volume: PersistentVolume, node: Node | None) -> str:
+    if kind == local.RESIZE_ERROR:
+        return local.RESIZE_FAILED
     is_reported = node is not None and kind == volume.metadata.annotations.get(local.PROBLEM)
-    return volume.metadata.annotations.get(local.PROBLEM_REASON, "") if is_reported else ""
+    reason = volume.metadata.annotations.get(local.PROBLEM_REASON, "")
+    return reason if is_reported and reason != local.RESIZE_FAILED else ""
 
 
 def _doubts(volume: PersistentVolume) -> dict[str, str]:

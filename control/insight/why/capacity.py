@@ -11,7 +11,7 @@ from control.insight.why.view import View
 from steersman import quantity
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.localvolumes import DISK_FULL, READ_ONLY
+from steersman_common.localvolumes import DISK_FULL, READ_ONLY, RESIZE_FAILED
 from steersman_common.references import claim_names
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
@@ -25,6 +25,8 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     full = percent >= FULL_PERCENT
     if error := next((entry for entry in claim.status.conditions if entry.type == "NodeResizeError"), None):
         remedy = "repair the CSI driver, or lower the claim's request (docs/guides/csi.md)"
+        if error.reason == RESIZE_FAILED:
+            remedy = "provide more disk space, or lower the claim's request (docs/operating/storage.md)"
         return wrong("cannot be expanded", f"{subject}: {error.message}", remedy)
     if claim.status.grows_on_node:
         pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]

@@ -38,7 +38,6 @@ from steersman_common.localvolumes import (
     DISK_UNAVAILABLE,
     OTHER_COPY_FOUND,
     PROBLEMS,
-    RESIZE_ERROR,
     SELECTED_NODE,
     is_local,
     node_of,
@@ -47,7 +46,6 @@ from steersman_common.references import claim_name, claim_names
 from steersman_common.volumedata import RESTORING, unfinished_restore_advice
 
 STATE: Final = "is not bound"
-UNMET: Final = {CLASS_MISMATCH: "is not shared", RESIZE_ERROR: "cannot be expanded"}  # states, by condition
 CREATE: Final = "create it, or correct the claim name in the pod"
 MOUNT: Final = "mount or repair that disk, which may still have all of the data. Waiting pods then start by themselves"
 
@@ -221,8 +219,9 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield wrong("is held", f"no new pod may use PersistentVolumeClaim {claim.name}: {as_clause(refusal)}")
     elif doubt := next((entry for entry in claim.status.conditions if entry.type == DATA_UNCONFIRMED), None):
         yield waiting("waits for its data", doubt.message, "if this persists, check that the node is running")
-    elif unmet := next((entry for entry in claim.status.conditions if entry.type in UNMET), None):
-        yield wrong(UNMET[unmet.type], f"PersistentVolumeClaim {claim.name}: {as_clause(unmet.message)}")
+    elif mismatch := next((entry for entry in claim.status.conditions if entry.type == CLASS_MISMATCH), None):
+        cause = f"PersistentVolumeClaim {claim.name}: {as_clause(mismatch.message)}"
+        yield wrong("is not shared", cause, "clone it into a new claim (docs/operating/storage.md)")
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
         on_node = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""

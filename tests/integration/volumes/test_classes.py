@@ -18,6 +18,7 @@ from node.volumes.plugin import VolumeUse
 from steersman_common import localvolumes as local
 from steersman_common.room import NoRoomError
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
+from tests.support.patience import wait_until
 
 SIZES = {"local": "", "local-path": local.WATCHED, "reserved": local.RESERVED, "shared": "", "block": local.RESERVED}
 FILE_CLASSES = ("local", "local-path", "reserved", "shared")
@@ -51,6 +52,19 @@ def first_bytes(path: Path) -> bytes:
 
 def state_of(disk: Disk, use: VolumeUse) -> health.VolumeState:
     return health.observe(use.volume, disk.notes, lambda _: 0)
+
+
+def failed_expansion(disk: Disk, larger: VolumeUse) -> health.VolumeState:
+    """Mount a volume until it tries to grow, which it does not while another process still holds its device."""
+
+    def has_tried() -> str:
+        assert rows_of(disk, larger).read_text() == "rows"
+        return state_of(disk, larger).reason
+
+    with pytest.MonkeyPatch.context() as patches:
+        patches.setattr(diskimage, "_may_grow_mounted", lambda: False)
+        wait_until(has_tried, "the expansion has failed")
+    return state_of(disk, larger)
 
 
 def clone_of(disk: Disk, original: VolumeUse, class_name: str, size: str) -> VolumeUse:
@@ -122,8 +136,20 @@ def test_a_volume_is_mounted_although_resize2fs_fails(disk: Disk, monkeypatch: p
     (disk.folder / "resize2fs").symlink_to(shutil.which("false"))
     monkeypatch.setenv("PATH", str(disk.folder), prepend=os.pathsep)
     larger = use_of(disk, "local", size="64Mi")
-    assert rows_of(disk, larger).read_text() == "rows"
-    assert "resize2fs" in state_of(disk, larger).message
+    assert "resize2fs" in failed_expansion(disk, larger).message
+
+
+def test_an_image_is_not_expanded_beyond_its_group_descriptors_but_can_be_cloned(disk: Disk) -> None:
+    """resize2fs 1.47.0 fails on this, and damages the file system."""
+    small_disk(disk, 64 << 10)  # takes memory only for what is written
+    rows = rows_of(disk, use_of(disk, "local"))
+    rows.write_text("rows")
+    mounts.unmount(rows.parent)
+    larger = use_of(disk, "local", size="40Gi")
+    assert "clone it" in failed_expansion(disk, larger).message
+    copy = rows_of(disk, clone_of(disk, larger, "local", "40Gi"))
+    assert copy.read_text() == "rows"
+    assert free(copy.parent) > 39 << 30
 
 
 def test_a_reserved_volume_that_an_earlier_version_expanded_beyond_its_disk_is_mounted(disk: Disk) -> None:
