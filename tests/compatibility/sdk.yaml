@@ -611,6 +611,7 @@ steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
 steersman.localvolumes.LAYOUT: value
 steersman.localvolumes.LEFT_ON: value
 steersman.localvolumes.LOSS_ACCEPTED: value
+steersman.localvolumes.LOW_ON_SPACE: value
 steersman.localvolumes.MOVED_FROM: value
 steersman.localvolumes.MOVING_TO: value
 steersman.localvolumes.NO_DISK: value
@@ -845,6 +846,7 @@ steersman.snapshots.ETCD_MARK: value
 steersman.snapshots.ETCD_MARK_AT: value
 steersman.snapshots.FORMAT: value
 steersman.snapshots.FRAME: value
+steersman.snapshots.Floor: steersman_common.room.Floor
 steersman.snapshots.HEADER: value
 steersman.snapshots.MAGIC: value
 steersman.snapshots.MAX_FRAME_BYTES: value
@@ -853,7 +855,7 @@ steersman.snapshots.SnapshotFileError: callable
 steersman.snapshots.TRAILER: value
 steersman.snapshots.open_atomically: steersman._files.open_atomically
 steersman.snapshots.read: (path)
-steersman.snapshots.save: 'async (parts, path, progress=...)'
+steersman.snapshots.save: 'async (parts, path, progress=..., floor=None)'
 steersman.snapshots.verify: (path)
 steersman.streams: module
 steersman.streams.ApiError: steersman.errors.ApiError
