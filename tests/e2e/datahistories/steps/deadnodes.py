@@ -79,6 +79,8 @@ def recover_node(user: History) -> None:
         result = user.execute(command)
     model.judge(result.status, {}, {each: labels | {WAITING} for each, labels in results.items() if labels})
     is_possible = not model.seen.held and not any(copy.is_hand_made or copy.is_moving for copy in lost.values())
+    elsewhere = {copy.directory for copy in model.seen.copies if copy.node != volume.node and copy.status != ORPHANED}
+    is_possible &= all(lost[each].directory not in elsewhere or user.is_reachable(each) for each in results)
     is_possible &= all(results.values()) and "room" not in result.output and "free space" not in result.output
     model.require(not (result.status and is_possible), "every claim has a backup, but the node is not recovered")
     for each in results if not result.status else ():
