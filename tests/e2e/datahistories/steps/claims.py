@@ -259,15 +259,19 @@ def resize(user: History) -> None:
 
 @action(0.7, "classes")
 def resize_impossibly(user: History) -> None:
-    """The volume stays usable. The claim is then erased, because other steps could not copy a claim of this size."""
+    """The volume stays usable. The user then lowers the request, or else erases the claim."""
     model = user.model
     if not (key := user.choose(key for key in model.with_data() if must_start(user, key))):
         return
-    sizes = [_size(user, key) // 2, 100 << 40]  # ext4 has no files of 100 TiB
+    present = _size(user, key)
+    sizes = [present // 2, 100 << 40]  # ext4 has no files of 100 TiB
     if model.seen.volumes[key].storage_class == classes.RESERVED:
         sizes += [2 * DISK_MIB << 20] * 2
     _request(user, key, size := user.random.choice(sizes))
     fill(user, key)
+    if _size(user, key) == size and user.chance(0.7):
+        _request(user, key, present + (2 << 20))
+        fill(user, key)
     if _size(user, key) == size:
         volume = model.seen.volumes[key]
         user.cluster.stop(key)
