@@ -202,7 +202,8 @@ async def _choose_data(group: Group, repository: Repository, request: pb.Recover
     copies = await asyncio.to_thread(repository.choose, wanted, request.node, begun_with(group))
     plan.backup, plan.copies, plan.warnings = copies.backup, copies.volumes, copies.warnings
     for key, problem in copies.problems.items():
-        plan.problems[key] = f"{problem}. To continue without its data, add {shell_command('--start-empty {}', key)}"
+        advice = f"To continue without its data, add {shell_command('--start-empty {}', key)}"
+        plan.problems[key] = f"{problem}. {'Repeat the command when that is fixed' if copies.is_unreadable else advice}"
     for key in plan.copies:
         if plan.backup and request.backups.get(key, plan.backup.manifest.id) != plan.backup.manifest.id:
             plan.problems[key] = (

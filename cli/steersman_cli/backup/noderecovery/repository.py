@@ -9,6 +9,7 @@ be taken does not stop the recovery, because it may be that of a dead leader, or
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -34,12 +35,16 @@ READ_ATTEMPTS: Final = 3  # a running prune may delete the files that restic has
 
 @dataclass(slots=True)
 class Copies:
-    """The data for a group of claims, by claim. If `problems` is not empty, nothing can be restored."""
+    """The data for a group of claims, by claim. If `problems` is not empty, nothing can be restored.
+
+    `is_unreadable` means that the repository may well have the data.
+    """
 
     backup: Backup | None = None
     volumes: dict[str, SavedVolume] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    is_unreadable: bool = False
 
 
 def choose_together(copies: Sequence[SavedCopy], holders: Sequence[Holder], backup: str = "") -> dict[str, SavedCopy]:
@@ -95,8 +100,8 @@ class Repository:
                 self._history = self._history or self._read()
                 return _find(self._history, claims, backup)
             except BackupError as error:
-                problem, self._history = f"the backups cannot be read: {error}", None
-        return Copies(problems=dict.fromkeys((claim.key for claim in claims), problem))
+                problem, self._history = f"the leader cannot read the backups: {error}", None
+        return Copies(problems=dict.fromkeys((claim.key for claim in claims), problem), is_unreadable=True)
 
     def _read(self) -> History:
         """Read this cluster's scheduled and manual backups. A copy of the cluster has its UID, but another schedule."""
@@ -113,6 +118,8 @@ class Repository:
         self._progress.begin(f"reading the backups in {status.schedule.repository}")
         try:
             restic = replace(self._prepare(), scope="")
+            if restic.directory and not os.path.exists(restic.directory / "config"):  # noqa: PTH110 - never raises
+                raise BackupError(f"the repository is missing from {restic.directory}. Mount it on every control host")
             if json.loads(restic.read_config(OPEN_TIMEOUT_S))["id"] != status.repository_id:
                 raise BackupError(f"{restic.repository} holds another repository than the schedule's")
         except BackupError as error:

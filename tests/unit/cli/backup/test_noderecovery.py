@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from types import SimpleNamespace
 
 import pytest
@@ -14,7 +15,7 @@ from steersman_cli.backup.claims import RESTORED_TO
 from steersman_cli.backup.noderecovery import description, placing, planning
 from steersman_cli.backup.noderecovery.repository import Copies, Repository, choose_together
 from steersman_cli.backup.noderecovery.survey import RECOVERY, Objects, survey
-from steersman_cli.backup.restic import BackupError
+from steersman_cli.backup.restic import BackupError, Restic
 from steersman_common.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.volumelisting import ORPHANED, Listing, Volume
 from tests.unit.cli.backup.documents import document, node, volume
@@ -194,6 +195,15 @@ async def test_without_a_schedule_the_pods_that_need_no_backup_are_released(clus
     expected = {"data": "Blocked", "db": "Keep", "web": "Replace", "bare": "Delete"}
     assert await cluster.actions(repository=repository) == expected
     assert "steer backup schedule set" in (await cluster.plan(repository=repository)).claims[0].problem
+
+
+async def test_a_repository_that_is_not_mounted_is_no_reason_to_start_empty(cluster, tmp_path, monkeypatch):
+    monkeypatch.setattr(shutil, "which", lambda program: program)
+    cluster.add_claim("data")
+    restic, progress = Restic(str(tmp_path), tmp_path / "password"), SimpleNamespace(begin=lambda _step: None)
+    repository = Repository(pb.BackupScheduleStatus(), "", lambda: restic, progress, None)
+    problem = (await cluster.plan(repository=repository)).claims[0].problem
+    assert ("Mount it" in problem, "--start-empty" in problem) == (True, False)
 
 
 async def test_an_interrupted_group_continues_with_its_backup_and_its_node(cluster):
