@@ -19,6 +19,7 @@ from steersman_cli.machine import nodepages
 from steersman_cli.volumes.transfer import format_size
 from steersman_common import localvolumes as local
 from steersman_common.savedobjects import controller_of
+from steersman_common.gate.erasing import is_part_of
 from steersman_common.volumelisting import ORPHANED, Listing
 
 CALL_TIMEOUT_S: Final = 30.0
@@ -99,9 +100,17 @@ class Placer:
         """Raise BackupError if a node has, or may have, other data where the volumes would go."""
         if reason := self._listing.unsearched.get(node):
             raise BackupError(f"{node} does not answer ({reason})")
-        orphans = {copy.path: copy for copy in self._listing.on(node).volumes if copy.status == ORPHANED}
+        listing = self._listing.on(node)
+        orphans = {copy.path: copy for copy in listing.volumes if copy.status == ORPHANED}
         for claim in group.claims:
-            if claim.moved_to or claim.is_unpinned or (copy := orphans.get(_path(claim.volume))) is None:
+            if claim.moved_to or claim.is_unpinned:
+                continue
+            path, own = _path(claim.volume), claim.volume["metadata"]["name"]
+            others = [other for other in (*listing.volumes, *listing.trash) if other.status != ORPHANED]
+            names = [other.name for other in others if is_part_of(other.path, path)]
+            if names := [name for name in names if name not in (own, local.journal_name(own))]:
+                raise BackupError(f"{node} has the volume {names[0]} in the directory that {claim.key} needs")
+            if (copy := orphans.get(path)) is None:
                 continue
             annotations = annotations_of(claim.volume)
             is_own = annotations.get(RESTORED_TO) == node and local.COPIED_TO not in annotations

@@ -148,6 +148,12 @@ async def test_a_node_with_an_orphaned_copy_is_avoided_unless_an_interrupted_rec
     assert await cluster.actions() == {"data": "Restore b"}
 
 
+async def test_a_node_on_which_an_adopted_copy_has_the_directory_is_avoided(cluster):
+    cluster.add_claim("data")
+    cluster.listing.volumes.append(Volume("data-b", "Bound", "b", "/volumes/data"))
+    assert await cluster.actions() == {"data": "Restore c"}
+
+
 async def test_a_claim_without_a_copy_blocks_its_pod_until_it_may_start_empty(cluster):
     cluster.add_claim("data")
     cluster.add_claim("cache", size=0)
