@@ -18,6 +18,7 @@ from tests.e2e.sampledata import repository_flags, scale, start_database
 
 pytestmark = pytest.mark.suite("data")
 
+USE_AS_IT_IS = "gate.mounting: steer annotate pvc {} {}-"
 ADOPT = "gate.mounting: steer volume adopt {} --node={} --claim {}"
 
 
@@ -68,3 +69,8 @@ def test_a_restored_snapshot_does_not_revive_the_copy_of_a_returned_node(
     scale(lab, namespace, 1)
     assert lab.in_pod(namespace, "db-0", "cat /data/rows").strip() == "newer"
     assert "Orphaned" in lab.steer("volume", "list", "--node", old), "the other copy is kept"
+
+    world.restore_state(tmp_path / "state")
+    follow(lab, warning(lab, namespace, "FailedMount", "may be outdated"), USE_AS_IT_IS)
+    lab.wait_ready(namespace, "db-0")
+    assert lab.in_pod(namespace, "db-0", "cat /data/rows").strip() == "saved"

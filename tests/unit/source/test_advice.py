@@ -5,7 +5,7 @@ import re
 
 from tests.unit.source.modules import ROOT, modules
 
-DATA_MODULES = re.compile(r"volume|trash|backup|migrat|recreation|package\.claims|compose\._(removal|claims)")
+DATA_MODULES = re.compile(r"volume|trash|gate\.|backup|migrat|recreation|package\.claims|compose\._(removal|claims)")
 
 
 def suggestions():

@@ -1,0 +1,45 @@
+"""Only the gate's modules can destroy a user's data. An import contract protects `node.volumes.deletion` too."""
+
+import ast
+import re
+
+from tests.unit.source.modules import modules
+
+DATA_CODE = re.compile(r"node\.volumes\.|steersman_cli\.(backup|volumes|migration)\.")
+DESTRUCTIVE = re.compile(r"rm|-delete|forget|prune|wipefs|blkdiscard|mkfs\..*|rmtree")
+
+# The modules that ask the gate before they act.
+GATED = {"node.volumes.erasure", "steersman_cli.backup.erasure"}
+# The other modules that may use such a call, and what they use it on.
+NOT_ON_USER_DATA = {
+    "node.volumes.deletion": "what `erasure` and `staging` give it",
+    "node.volumes.atomicwriter": "the files of a ConfigMap or Secret",
+    "node.volumes.copies": "an unfinished temporary copy",
+    "node.volumes.diskimage": "a new, temporary image",
+    "node.volumes.transfer.export": "its own probe for reflinks",
+    "node.volumes.volumes": "the emptyDir volumes of a deleted pod",
+    "steersman_cli.backup.scheduled": "its own temporary directory",
+}
+
+
+def is_destructive(node):
+    match node:
+        case ast.Call(func=ast.Attribute(attr=name) | ast.Name(id=name), args=arguments):
+            words = [
+                part.value for argument in arguments for part in ast.walk(argument) if isinstance(part, ast.Constant)
+            ]
+            runs_one = name == "run" and any(DESTRUCTIVE.fullmatch(str(word)) for word in words)
+            return runs_one or name == "rmtree"
+    return False
+
+
+def test_no_other_module_destroys_data():
+    trees = {name: tree for name, tree in modules("rmtree", "run(") if DATA_CODE.match(name)}
+    assert {name for name, tree in trees.items() if any(map(is_destructive, ast.walk(tree)))} == {
+        *GATED,
+        *NOT_ON_USER_DATA,
+    }
+
+
+def test_the_gated_modules_ask_the_gate():
+    assert {name for name, _ in modules("decide(")} >= GATED
