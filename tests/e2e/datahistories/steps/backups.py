@@ -59,7 +59,7 @@ def prune(user: History) -> None:
     pruning.judge(user, earlier, result.output)
 
 
-@action(1, "schedules", urgent_if=lambda user: not user.has_schedule)
+@action(0.3, "schedules", urgent_if=lambda user: not user.has_schedule)
 def run_schedule(user: History) -> None:
     """A schedule that fails is deleted, because it would try again during later steps."""
     earlier = [*user.repository.backups.values()]
@@ -90,7 +90,7 @@ def _choose_backup(user: History) -> tuple[str, dict[str, str]]:
     return backup.id, {key: saved for key, saved in backup.claims.items() if key.startswith(user.namespace)}
 
 
-def _restore(user: History, arguments: str, wants: dict[str, str], may: Mapping[str, Collection[str]]) -> None:
+def restore(user: History, arguments: str, wants: dict[str, str], may: Mapping[str, Collection[str]]) -> None:
     model, is_calm = user.model, user.is_calm()
     overwrite = user.chance(0.8 if wants.keys() & model.with_data().keys() - {*user.stranded()} else 0.3)
     if is_stopped := user.chance(0.8):
@@ -140,7 +140,7 @@ def restore_claim(user: History) -> None:
     backup, saved = _choose_backup(user)
     if key := user.choose(saved.keys() & user.stranded() or saved):
         node = f" --to {user.random.choice(user.cluster.lab.nodes)}" * user.chance(0.2)
-        _restore(user, f"{backup} --claim {key}{node}", {key: saved[key]}, {})
+        restore(user, f"{backup} --claim {key}{node}", {key: saved[key]}, {})
 
 
 def _is_untested(user: History) -> bool:
@@ -156,7 +156,7 @@ def rehearse_restore(user: History) -> None:
     back_up(user)
     if backups := [backup for backup in user.repository.backups.values() if key in backup.claims]:
         target = f"{user.namespace}/spare-{user.model.steps}"
-        _restore(user, f"{backups[-1].id} --claim {key} --into {target}", {target: backups[-1].claims[key]}, {})
+        restore(user, f"{backups[-1].id} --claim {key} --into {target}", {target: backups[-1].claims[key]}, {})
         if user.model.contents(target) != GONE and user.chance(0.8):
             user.steer(f"delete {claims.named(target)}", {target: GONE})
 
@@ -187,7 +187,7 @@ def _restore_all(user: History, target: str) -> None:
     # The claims that had no data when the backup was made.
     others = {key.replace(user.namespace, target) for key in user.model.previous} - wants.keys()
     may = {key: NO_DATA for key in others if user.model.contents(key) == GONE}
-    _restore(user, f"{backup} -n {user.namespace}" + f" --into {target}" * (target != user.namespace), wants, may)
+    restore(user, f"{backup} -n {user.namespace}" + f" --into {target}" * (target != user.namespace), wants, may)
 
 
 @action(0.5, urgent_if=_is_needed)

@@ -6,7 +6,7 @@ from contextlib import closing
 
 from steersman.types import Pod
 from tests.e2e.datahistories import classes, database
-from tests.e2e.datahistories.contents import EMPTY
+from tests.e2e.datahistories.contents import EMPTY, GONE
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import backups, claims, hosts
 
@@ -25,7 +25,7 @@ def _choose_claim(user: History) -> str:
 def _back_up_under_load(user: History, label: str, client: database.Client) -> None:
     """Only backups get this label's data, so its rows in the ledger are those from before the backup began."""
     model, earlier = user.model, set(user.repository.backups)
-    if earlier and user.chance(0.5):
+    if user.chance(0.5):
         hosts.fill_disks(user)
     model.ledger.record(label, client.acknowledged)
     rows = model.ledger.rows(label)
@@ -40,7 +40,7 @@ def _back_up_under_load(user: History, label: str, client: database.Client) -> N
             model.require(label in backup.live, f"{backup.id} passes for consistent, but {problem}")
 
 
-@action(2, "database", urgent_if=lambda user: not _with_database(user))
+@action(0.8, "database", urgent_if=lambda user: not _with_database(user))
 def back_up_database(user: History) -> None:
     model = user.model
     hosts.make_room(user)
@@ -57,11 +57,14 @@ def back_up_database(user: History) -> None:
     with closing(database.Client(user.cluster.lab, pod.spec.node_name, pod.status.pod_ip)) as client:
         problem = database.compare(client.acknowledged, rows or ())
         model.require(not problem, problem)
-        _back_up_under_load(user, claims.overwrite(user, key, {model.contents(key)}, stop=False), client)
+        label = claims.overwrite(user, key, {model.contents(key)}, stop=False)
+        _back_up_under_load(user, label, client)
     model.begin(f"stop PostgreSQL on {key}")
     model.ledger.record(claims.overwrite(user, key, {model.contents(key)}, stop=True), client.acknowledged)
     user.focus = key
-    if user.chance(0.6):
-        if user.chance(0.8):
-            hosts.make_room(user)
-        backups.restore_claim(user)
+    saved = [backup for backup in user.repository.backups.values() if backup.claims.get(key) == label]
+    if saved and user.chance(0.7):
+        hosts.make_room(user)
+        if user.chance(0.5):
+            user.steer(f"delete {claims.named(key)}", {key: GONE})
+        backups.restore(user, f"{saved[-1].id} --claim {key}", {key: label}, {})

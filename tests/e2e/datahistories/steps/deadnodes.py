@@ -57,7 +57,7 @@ def _saved_labels(user: History, key: str) -> set[str]:
     return {label for label, _ in (*copies[-1:], *consistent[-1:])}
 
 
-@action(1, "schedules")
+@action(0.6, "schedules")
 def recover_node(user: History) -> None:
     """`steer node recover` gives each claim of the node its last backup. No claim starts empty unless it is named."""
     if not (key := _choose_claim(user)):
