@@ -18,8 +18,9 @@ def _with_database(user: History) -> list[str]:
 def _choose_claim(user: History) -> str:
     if keys := _with_database(user):
         return user.choose(keys)
-    kinds = [kind for kind in user.kinds if kind not in ("block", classes.HAND_MADE)]
-    return claims.create(user, "pg", user.random.choice(["local", *kinds]), database.CLAIM_SIZE)
+    kinds = [kind for kind in user.kinds if kind not in ("block", classes.HAND_MADE, classes.SHARED)]
+    is_shared = classes.SHARED in user.kinds and user.chance(0.1)  # rare, because it is slow
+    return claims.create(user, "pg", classes.SHARED if is_shared else user.random.choice(kinds), database.CLAIM_SIZE)
 
 
 def _back_up_under_load(user: History, label: str, client: database.Client) -> None:
