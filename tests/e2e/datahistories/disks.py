@@ -17,7 +17,7 @@ from node.volumes import diskimage
 from steersman_common.localvolumes import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
-MARGIN_SHARE = 0.05  # of a disk: a node's own writes leave this much free above its eviction threshold
+MARGIN_SHARE = 0.0125  # of a disk: a node's own writes leave this much free above its eviction threshold
 
 
 class Thresholds(NamedTuple):

@@ -23,7 +23,7 @@ from tests.support.patience import PATIENCE_S
 
 # The application's claims: a disk image, and a directory that may hold more than its size.
 CLAIM_KINDS = {"db": ("local", "8Mi"), "files": ("directory", "1Mi")}
-SHAPE_BYTES = 12 << 20  # the most that a write of any shape adds to a disk
+SHAPE_BYTES, SHAPE_INODES = 12 << 20, 1100  # the most that a write of any shape adds to a disk
 NEWER = re.compile("newer|other.?copy|other changes", re.IGNORECASE)
 
 
@@ -163,7 +163,9 @@ def overwrite(user: History, key: str, expected: Collection[str], *, stop: bool)
     disk = user.cluster.disks.get(volume.node)
     is_block = classes.kind_of(user.claim(key)) == "block"
     is_small = volume.is_image and _size(user, key) < 8 << 20
-    is_plain = is_block or is_small or (disk and disk.headroom()[0] < SHAPE_BYTES)
+    is_plain = (
+        is_block or is_small or (disk and (disk.headroom()[0] < SHAPE_BYTES or disk.headroom()[1] < SHAPE_INODES))
+    )
     label = f"rows-{model.steps:03}-{PLAIN if is_plain else user.random.choice([*SHAPES])}"
     print(f"      writes {label}", flush=True)
     found = user.cluster.replace_contents(key, label, long_path=user.chance(0.1))
