@@ -348,7 +348,14 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
     type=click.Path(path_type=Path),
     help="File with an AdmissionConfiguration that sets PodSecurity defaults and exemptions.",
 )
-@click.option("--lab-node-path", "lab_node_paths", multiple=True, envvar="STEERSMAN_LAB_NODE_PATHS", hidden=True)
+@click.option(
+    "--lab-node-path",
+    "lab_node_paths",
+    multiple=True,
+    envvar="STEERSMAN_LAB_NODE_PATHS",
+    hidden=True,
+    help="A path that each node of a lab has for itself. Other writable host paths get a warning.",
+)
 @click.option(
     "--autoscaler-sync-period",
     default="15s",

@@ -125,7 +125,9 @@ def copies_of(listing: Listing, subject: Volume) -> Copies:
         volume = copy.volume
         is_outdated = any(relation_of(volume, other) == Relation.OLDER for other in candidates)
         is_unrelated = copy.relation == Relation.UNRELATED
-        return volume.claim != subject.claim, is_unrelated, bool(copy.doubt), is_outdated, bool(volume.trashed)
+        is_replaced = volume.path != subject.path  # a restore renames the data that it replaces
+        is_foreign = volume.claim != subject.claim
+        return is_foreign, is_unrelated, bool(copy.doubt), is_outdated, bool(volume.trashed), is_replaced
 
     def doubt(volume: Volume) -> str:
         return listing.gaps.get(volume.node, "") if volume.presence == Presence.UNKNOWN else ""
@@ -173,7 +175,7 @@ def rescue_command(volume: Volume) -> str:
     if volume.trashed is not None:
         return restore_command(volume.name, claim, namespace)
     # Several nodes may have a copy of one volume.
-    name = "-".join(filter(None, (claim, volume.name[-6:], volume.node)))
+    name = "-".join(filter(None, (claim, volume.name.removesuffix(f"-{volume.node}")[-6:], volume.node)))
     nodes = [volume.node] if volume.node else []
     return shell_command("steer volume adopt {} --node={} --claim {}", volume.name, nodes, name, namespace=namespace)
 

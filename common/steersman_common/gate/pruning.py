@@ -150,7 +150,11 @@ class Prune:
             return ""
         kind = "consistent copy" if all(copy.is_consistent for copy in needed) else "copy"
         holders = [holder for copy in needed for holder in self.facts.of_existing_data[copy]]
-        return f"it has the last {kind} of data that is still in a volume or in the trash ({_listed(holders)})"
+        saved_as = _listed([Holder(copy.claim, copy.data_id, copy.volume) for copy in needed])
+        reason = f"it has the last {kind} of {saved_as}, whose data is in a volume or in the trash"
+        if (names := _listed(holders)) != saved_as:
+            reason += f" as {names}"
+        return f"{reason}, or was at the newest backup"
 
 
 def _listed(holders: Sequence[Holder]) -> str:

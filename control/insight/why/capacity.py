@@ -26,7 +26,7 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     if error := next((entry for entry in claim.status.conditions if entry.type == "NodeResizeError"), None):
         remedy = "repair the CSI driver, or lower the claim's request (docs/guides/csi.md)"
         if error.reason == RESIZE_FAILED:
-            remedy = "provide more disk space, or lower the claim's request (docs/operating/storage.md)"
+            remedy = "add disk space, or lower the claim's request (docs/operating/storage.md)"
         return wrong("cannot be expanded", f"{subject}: {error.message}", remedy)
     if claim.status.grows_on_node:
         pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]

@@ -69,6 +69,12 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
     return None
 
 
+def is_held(view: View, pod: Pod) -> bool:
+    """Whether the gate keeps a pod from one of its claims."""
+    claims = (view.get(PersistentVolumeClaim, pod.namespace, name) for name in claim_names(pod))
+    return any(decide(UseClaim(claim)) for claim in claims if claim is not None)
+
+
 def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason | None:
     """Return the cause and the remedy if a claim ties an unschedulable pod to a single node."""
     for name in names:
@@ -199,6 +205,8 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         cause = f"PersistentVolume {claim.spec.volume_name} was deleted"
         remedy = _or_restore("create a new claim", claim.namespace, claim.name)
         yield _with_copy(view, claim, wrong("has lost its volume", cause, remedy), cause)
+    elif refusal := decide(UseClaim(claim)):
+        yield wrong("is held", f"no new pod may use PersistentVolumeClaim {claim.name}: {as_clause(refusal)}")
     elif problem is not None:
         state = "is missing its data" if problem.type == DATA_MISSING else "is not writable"
         cause = f"PersistentVolumeClaim {claim.name} {state}: {as_clause(problem.message)}"
@@ -215,13 +223,11 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             absence = f"the data of PersistentVolumeClaim {claim.name} is not available on {node}"
             explanation = _with_copy(view, claim, explanation, absence)
         yield explanation
-    elif refusal := decide(UseClaim(claim)):
-        yield wrong("is held", f"no new pod may use PersistentVolumeClaim {claim.name}: {as_clause(refusal)}")
     elif doubt := next((entry for entry in claim.status.conditions if entry.type == DATA_UNCONFIRMED), None):
         yield waiting("waits for its data", doubt.message, "if this persists, check that the node is running")
     elif mismatch := next((entry for entry in claim.status.conditions if entry.type == CLASS_MISMATCH), None):
         cause = f"PersistentVolumeClaim {claim.name}: {as_clause(mismatch.message)}"
-        yield wrong("is not shared", cause, "clone it into a new claim (docs/operating/storage.md)")
+        yield wrong("is not shared", cause, "create a clone of it, and use that claim (docs/operating/storage.md)")
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
         on_node = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
@@ -279,7 +285,11 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
         return wrong(STATE, cause, "create a matching volume, or use a StorageClass with a provisioner")
     events = list(reversed(view.events(claim.uid, claim.namespace)))
     if failed := next((event for event in events if event.reason == "CopyFailed"), None):
-        return wrong(STATE, f"{subject} cannot be cloned: {failed.message}", "fix that, and the node tries again")
+        return wrong(
+            STATE,
+            f"{subject} cannot be cloned: {failed.message}",
+            "make room for the copy, or repair its source. The node tries again",
+        )
     if wait := next((event for event in events if event.reason == "WaitForSharedStorage"), None):
         return waiting(STATE, f"{subject} is {wait.message}", "if this persists, mount the shared storage on that node")
     if failed := next((event for event in events if event.reason == "ProvisioningFailed"), None):

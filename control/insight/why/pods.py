@@ -220,7 +220,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
     failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
     is_running = any(status.state.running is not None for status in pod.status.container_statuses)
     is_pulling = bool(events) and events[-1].reason == "Pulling"  # which follows the mounts and the sandbox
-    if failed is not None and not (is_running or is_pulling):
+    if failed is not None and not (is_running or is_pulling or claims.is_held(view, pod)):
         quote = wrong(
             "",
             failed.message,

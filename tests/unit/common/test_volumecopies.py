@@ -153,3 +153,9 @@ def test_copies_are_ranked_by_claim_data_age_and_place():
     ]
     listing = Listing([], {"n2": "one of its disks cannot be read"}, elsewhere=ranked[::-1])
     assert [copy.volume for copy in copies_of(listing, LIVE).others] == ranked
+
+
+def test_a_copy_at_the_volumes_own_path_comes_before_the_data_that_it_replaced():
+    replaced = replace(ORPHAN, name="pvc-0", path="/v/pvc-0", lineage=Lineage())
+    current = replace(ORPHAN, lineage=Lineage())
+    assert [copy.volume for copy in copies_of(Listing([replaced, current], {}), LIVE).others] == [current, replaced]

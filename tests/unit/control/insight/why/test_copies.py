@@ -82,8 +82,9 @@ def test_a_claim_that_waits_for_a_backup_says_how_to_continue_or_give_up() -> No
     assert answer.command == ""
 
 
-def test_a_held_claim_gives_the_reason_and_the_way_out() -> None:
-    world = with_claim()
+@pytest.mark.parametrize("scene", [with_claim, with_missing_data])
+def test_a_held_claim_gives_the_reason_and_the_way_out(scene) -> None:
+    world = scene()
     world.change(CLAIM, "notes", metadata={"annotations": {HELD: "node-2 has newer data"}})
     answer = world.why(CLAIM, "notes")
     assert answer.state == "wrong"
