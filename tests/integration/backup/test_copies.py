@@ -17,10 +17,8 @@ from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.sources import Sources
 from steersman_common.gate.pruning import Facts, Prune
 from steersman_common.savedcopies import Holder
-from tests.integration.backup.test_repository import NOW, OBJECTS, PROGRESS, manifest_of, restic  # noqa: F401
+from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.unit.cli.backup.documents import volume
-
-# ruff: noqa: F811 - the fixture is imported
 
 
 def save(restic: Restic, number: int, name: str = "data", *, live: bool = False, trash: str = "") -> str:

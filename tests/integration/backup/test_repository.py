@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 import os
 import random
 import shutil
@@ -17,36 +16,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from steersman.clock import SystemClock, rfc3339
 from steersman_cli.backup import catalog, pruning, restore
 from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup import scheduled as job
 from steersman_cli.backup.holders import Storage
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
+from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.interruptions import Scenario, interrupt_each_step, run
 from tests.support.patience import wait_until
-from tests.support.restic import create_repository
 
-PROGRESS = Mock()
-NOW = SystemClock().now()
-OBJECTS = b'[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system", "uid": "first"}}]'
 FILES = {catalog.OBJECTS: OBJECTS, "pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
-
-
-@pytest.fixture
-def restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Restic:
-    for variable in PASSWORD_VARIABLES:
-        monkeypatch.delenv(variable, raising=False)
-    monkeypatch.setenv("RESTIC_PASSWORD", "secret")
-    monkeypatch.setenv("RESTIC_HOST", "laptop")  # restic 0.17 filters snapshots by it
-    create_repository(tmp_path / "repository", "secret")
-    return Restic(str(tmp_path / "repository"), None, ("--no-cache",))
-
-
-def manifest_of(number: int) -> catalog.Manifest:
-    """Backups with higher numbers are newer. All are less than a day old."""
-    time = NOW + dt.timedelta(hours=number - 10)
-    return catalog.Manifest(f"{time.strftime(catalog.ID_TIME)}-abcd", "prod", rfc3339(time), "0")
 
 
 def save(restic: Restic, number: int, size: int = 100_000) -> catalog.Manifest:

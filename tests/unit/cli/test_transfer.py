@@ -19,7 +19,8 @@ async def test_a_staged_import_shows_its_failure_before_any_swap():
     async def archive():
         yield b"rows"
 
-    async with transfer.staged_import(client, "node-1", {}, archive(), Mock(), overwrite=False) as commit:
+    volume = {"spec": {"capacity": {"storage": "1Gi"}}}
+    async with transfer.staged_import(client, "node-1", volume, archive(), Mock(), overwrite=False) as commit:
         await asyncio.sleep(0)
         with pytest.raises(VolumeError, match="node-1: no room"):
             await commit.check()

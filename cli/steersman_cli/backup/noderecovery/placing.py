@@ -18,8 +18,8 @@ from steersman_cli.backup.restic import BackupError
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.transfer import format_size
 from steersman_common import localvolumes as local
-from steersman_common.savedobjects import controller_of
 from steersman_common.gate.erasing import is_part_of
+from steersman_common.savedobjects import controller_of
 from steersman_common.volumelisting import ORPHANED, Listing
 
 CALL_TIMEOUT_S: Final = 30.0

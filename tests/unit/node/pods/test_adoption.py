@@ -11,7 +11,7 @@ from node.pods.group import UNSUPERVISED_CHECK_S
 from node.volumes.interface import VolumeError
 from node.volumes.volumes import Volumes
 from tests.unit.node.conftest import make_pod
-from tests.unit.node.pods.test_group import container, reboot, running, statuses
+from tests.unit.node.pods.containers import container, reboot, running, statuses
 
 
 def lose_disk(monkeypatch: pytest.MonkeyPatch) -> None:

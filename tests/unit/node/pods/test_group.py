@@ -9,10 +9,7 @@ import pytest
 from node.pods import sandbox
 from node.runtime.interface import RuntimeFailure
 from tests.unit.node.conftest import make_pod, settle
-
-
-def container(name: str, policy: str = "", **fields: Any) -> dict[str, Any]:
-    return {"name": name, "image": "busybox", "restartPolicy": policy, **fields}
+from tests.unit.node.pods.containers import container, reboot, running, statuses
 
 
 def rules(*actions: str, operator: str = "In", code: int = 42) -> dict[str, Any]:
@@ -30,22 +27,12 @@ def trainer(**rule: Any) -> dict[str, Any]:
     )
 
 
-def statuses(worker: Any) -> dict[str, dict[str, Any]]:
-    status = worker.status()
-    return {entry["name"]: entry for entry in (*status["initContainerStatuses"], *status["containerStatuses"])}
-
-
 def restart_counts(worker: Any) -> dict[str, int]:
     return {name: status["restartCount"] for name, status in statuses(worker).items()}
 
 
 def restarting(worker: Any) -> str:
     return next(c["status"] for c in worker.status()["conditions"] if c["type"] == "AllContainersRestarting")
-
-
-async def running(node: Any) -> set[str]:
-    await settle()
-    return {container.key.container for container in await node.runtime.containers() if container.running}
 
 
 async def started(node: Any, document: dict[str, Any]) -> Any:
@@ -133,14 +120,6 @@ async def test_a_restarted_agent_supervises_containers_while_their_sidecar_canno
     await node.exit("main", 1)
     assert statuses(worker)["sidecar"]["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert restart_counts(worker)["main"] == 1
-
-
-async def reboot(node: Any) -> Any:
-    await node.kill()
-    node.runtime._containers.clear()
-    node.runtime._sandboxes.clear()
-    (worker,) = (await node.restart()).values()
-    return worker
 
 
 async def test_init_containers_run_again_after_a_reboot_but_not_after_a_restart_of_the_agent(node: Any) -> None:
