@@ -183,7 +183,9 @@ def test_pruning_keeps_the_last_copy_of_a_claim_that_came_back(lab: Lab, namespa
 def test_doctor_reports_a_live_copy_until_the_next_consistent_one(lab: Lab, namespace: str, tmp_path: Path) -> None:
     start_database(lab, namespace)
     flags, hook = repository_flags(tmp_path), "pre.hook.backup.velero.io"
-    lab.steer("annotate", "-n", namespace, "pod/db-0", f"{hook}/command=false", f"{hook}/on-error=Continue")
+    lab.steer(
+        "annotate", "-n", namespace, "pod/db-0", "--overwrite", f"{hook}/command=false", f"{hook}/on-error=Continue"
+    )
     assert not json.loads(lab.steer("backup", "create", "-o", "json", *flags))["consistent"]
     assert f"{namespace}/data-db-0 is a live copy" in lab.run("doctor").stdout
     lab.steer("annotate", "-n", namespace, "pod/db-0", f"{hook}/command-")

@@ -119,7 +119,7 @@ async def trash_replaced(
         (RESTORED_FROM, local.ADOPTED, local.COPIED_TO, local.MOVED_FROM, local.ACTUAL_CAPACITY)
     )
     metadata = {"name": name, "uid": uid, "annotations": annotations | {DATA_ID: data_id}}
-    spec = {source: {"path": str(path)}, "persistentVolumeReclaimPolicy": "Delete"}
+    spec = {source: {"path": str(path)}}  # it keeps its reclaim policy, in case it is restored
     document = merge_patch(document, {"metadata": metadata, "spec": spec})
     volume = PersistentVolume.from_dict(document)
     period_s = await period_of_replaced(client, volume)
