@@ -111,7 +111,7 @@ async def _await_assignments(context: PodContext) -> None:
 async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
     """Set up the volumes that containers mount. Like the kubelet, ignore unused volumes. Raises VolumeError."""
     host, pod = context.host, context.pod
-    is_running = resumed and context.sandbox is not None and not context.sandbox.is_new
+    is_running = any(isinstance(container.state, Running) for container in context.local.every())
     surroundings = dataclasses.replace(
         host.surroundings(context.local.ip, pod.uid), resumed=resumed, is_running=is_running
     )

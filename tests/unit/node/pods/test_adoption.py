@@ -63,3 +63,14 @@ async def test_a_sidecar_is_not_ready_while_the_init_container_before_it_runs_ag
     worker = await reboot(node)
     assert await running(node) == {"first"}
     assert not statuses(worker)["proxy"]["ready"]
+
+
+async def test_a_pod_counts_as_new_to_its_volumes_in_every_attempt_after_a_reboot(node: Any, monkeypatch: Any) -> None:
+    await node.start(make_pod())
+    lose_disk(monkeypatch)
+    await node.restart()
+    assert Volumes.set_up.call_args.args[1].is_running
+    lose_disk(monkeypatch)
+    await reboot(node)
+    await node.until(lambda: Volumes.set_up.call_count > 1)
+    assert not any(call.args[1].is_running for call in Volumes.set_up.call_args_list)
