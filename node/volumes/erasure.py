@@ -69,6 +69,11 @@ def erase_unconfirmed(trashed: TrashedVolume, users: Sequence[PathUser]) -> str:
         return ""
 
 
+def refusal_for(trashed: TrashedVolume) -> str:
+    """Return why a trashed volume that nothing refers to would not be erased, or ""."""
+    return decide(_request_of_trashed(trashed, []))
+
+
 def _erase(volume: PersistentVolume, request: Erase) -> str:
     if refusal := decide(request):
         return refusal

@@ -51,6 +51,7 @@ class _Progress:
     usage: tuple[int, int] | None = None  # bytes and inodes
     is_empty: bool = False  # the data is deleted
     is_erased: bool = False  # the description and the note are deleted too
+    is_kept: bool = False  # the gate does not let the data be erased, because it has had another user
     error: str = ""
     retry_at: float = 0.0  # when to retry after an error
 
@@ -111,7 +112,7 @@ class Trash:
             return False
         total = 0
         for progress in [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]:
-            if progress.device in (device, None) and not progress.is_empty and not progress.retry_at:
+            if progress.device in (device, None) and not (progress.is_empty or progress.is_kept or progress.retry_at):
                 if progress.usage is None:
                     return True
                 total += progress.usage[inodes]
@@ -181,7 +182,8 @@ class Trash:
         for trashed in volumes:
             await self._advance(trashed)
             progress = self._progress[trashed.uid]
-            if trashed.state == TRASHED and progress.device is not None and not progress.is_empty:
+            is_spared = progress.is_empty or progress.is_kept or self._clock.monotonic() < progress.retry_at
+            if trashed.state == TRASHED and progress.device is not None and not is_spared:
                 by_device[progress.device].append(trashed)
         for device, candidates in by_device.items():
             try:
@@ -204,6 +206,7 @@ class Trash:
         try:
             if trashed.state == ERASING and not progress.is_erased:
                 if problem := await self._in_thread(erasure.erase_trashed, trashed, self._notes, self._users()):
+                    progress.is_kept = True
                     self._warn(trashed, "TrashNotErased", f"left the trash, but nothing was erased: {problem}")
                 progress.is_erased = progress.is_empty = True
                 self._freed_at[progress.device] = self._clock.monotonic()
@@ -245,6 +248,9 @@ class Trash:
         if staging.sweep(self._notes, lambda other: other == directory or disks.is_known(other, self._notes)):
             self._freed_at[device] = self._clock.monotonic()
             return []
+        for trashed in candidates:
+            self._progress.get(trashed.uid, _Progress()).is_kept = bool(erasure.refusal_for(trashed))
+        candidates = [trashed for trashed in candidates if not self._progress.get(trashed.uid, _Progress()).is_kept]
         # Choose again, because the first choice may have spent minutes on counting files.
         uids = {entry.uid for entry in self._choose(directory, device, candidates, volumes)}
         return [trashed for trashed in candidates if trashed.uid in uids]
@@ -314,7 +320,7 @@ class Trash:
             if trashed.uid in requested and (trashed.state == ERASING or trashed is requested[trashed.uid]):
                 size, inodes = self._progress[trashed.uid].usage or (0, 0)
                 await self._advance(trashed, needs_space=True)
-                if trashed.state == ERASING or self._progress[trashed.uid].is_empty:
+                if self._progress[trashed.uid].is_empty and not self._progress[trashed.uid].is_kept:
                     freed = f"{size / 2**20:.1f} MiB and {inodes + 1} inodes"
                     self._warn(trashed, "TrashErasedEarly", f"was erased from the trash to free disk space: {freed}")
         await self._sleep(SETTLE_S)

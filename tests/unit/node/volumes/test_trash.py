@@ -371,3 +371,22 @@ def test_an_image_frees_its_blocks_but_not_its_holes(tmp_path):
     image.write_bytes(b"x" * MIB)
     os.truncate(image, 9 * MIB)
     assert trashfiles.usage(Mock(path=str(tmp_path / "pvc-1"))) == (image.stat().st_blocks * 512, 0)
+
+
+async def test_data_that_a_pod_has_taken_over_is_passed_over_on_a_full_disk(host):
+    host.delete("pvc-1", size=101, uid="pod")
+    host.delete("pvc-2", size=101)
+    host.free_mib = 0
+    assert {report.name for report in await host.tick()} == {"pvc-2"}
+    await host.tick(FREEING_S)
+    assert host.names() == ["pvc-1"]
+    assert not any("pvc-1" in warning for warning in host.warnings())
+
+
+async def test_a_volume_that_needs_the_control_plane_does_not_shield_the_others(host):
+    host.delete("pvc-1", size=101, uid="")
+    host.delete("pvc-2", size=101)
+    host.free_mib = 40
+    for _ in range(4):
+        await host.tick()
+    assert host.names() == ["pvc-1"]
