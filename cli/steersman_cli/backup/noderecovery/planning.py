@@ -14,7 +14,7 @@ from typing import Final
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
-from steersman.types import Node, Pod
+from steersman.types import KubeObject, Node, Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.newerdata import newer_data
@@ -26,6 +26,8 @@ from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key
 from steersman_cli.volumes.listing import list_volumes
 from steersman_common import localvolumes as local
+from steersman_common.gate import decide
+from steersman_common.gate.mounting import UseClaim
 from steersman_common.savedobjects import controller_of
 from steersman_common.shell import shell_command
 from steersman_common.volumedata import is_provisioned
@@ -138,8 +140,10 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
     )
     bound = {claim_key(claim) for claim in objects.claims if claim["spec"].get("volumeName")}
     placer = Placer(client, listing, name, bound)
+    holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
         plan = await _choose_data(group, repository, request)
+        plan.problems |= {claim.key: holds[claim.key] for claim in plan.waiting if holds[claim.key]}
         if not plan.problems and any(not claim.is_unpinned for claim in plan.waiting):
             try:
                 plan.node = await placer.place(group, _sizes(plan))

@@ -154,6 +154,12 @@ async def test_a_node_on_which_an_adopted_copy_has_the_directory_is_avoided(clus
     assert await cluster.actions() == {"data": "Restore c"}
 
 
+async def test_a_held_claim_is_not_restored_until_the_user_has_decided(cluster):
+    cluster.add_claim("data")
+    cluster.objects.claims[-1]["metadata"]["annotations"] = {"steersman.io/held": "b has newer data"}
+    assert "b has newer data" in (await cluster.plan()).claims[0].problem
+
+
 async def test_a_claim_without_a_copy_blocks_its_pod_until_it_may_start_empty(cluster):
     cluster.add_claim("data")
     cluster.add_claim("cache", size=0)
