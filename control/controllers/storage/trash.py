@@ -50,6 +50,8 @@ from steersman_common.volumedata import DATA_ID, awaited_backup
 
 SAVE_AGE_S: Final = 1800.0  # each new leader can delay an expiry by this much
 REMEMBERED_UIDS: Final = 20  # how many of its earlier UIDs a restored volume records
+POLICY: Final = "persistentVolumeReclaimPolicy"
+WAS_RETAINED: Final = "steersman.io/was-retained"  # annotation of trashed data whose volume had the policy Retain
 # Annotations that do not apply to a restored volume.
 TRANSIENT: Final = (
     local.COPY_OF,
@@ -79,7 +81,7 @@ def move_to_trash(volume: PersistentVolume, disposal: Disposal, now: dt.datetime
     elif disposal.trashed.spec.volume_uid == volume.uid:
         finalizers = [name for name in volume.metadata.finalizers if name not in (local.PROTECTION, local.FINALIZER)]
         # If another finalizer keeps the object, its node must not erase the data.
-        patch = {"metadata": {"finalizers": finalizers}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}}
+        patch = {"metadata": {"finalizers": finalizers}, "spec": {POLICY: "Retain"}}
         plan.add(Patch(PersistentVolume, volume.name, patch, revision=volume.metadata.resource_version))
 
 
@@ -118,8 +120,9 @@ async def trash_replaced(
     annotations = dict.fromkeys(
         (RESTORED_FROM, local.ADOPTED, local.COPIED_TO, local.MOVED_FROM, local.ACTUAL_CAPACITY)
     )
+    annotations[WAS_RETAINED] = "true" if document["spec"].get(POLICY) == "Retain" else None
     metadata = {"name": name, "uid": uid, "annotations": annotations | {DATA_ID: data_id}}
-    spec = {source: {"path": str(path)}}  # it keeps its reclaim policy, in case it is restored
+    spec = {source: {"path": str(path)}, POLICY: "Delete"}  # agents up to 0.6.0 erase no other trash
     document = merge_patch(document, {"metadata": metadata, "spec": spec})
     volume = PersistentVolume.from_dict(document)
     period_s = await period_of_replaced(client, volume)
@@ -232,6 +235,8 @@ def _restored_volume(trashed: TrashedVolume, claim: PersistentVolumeClaim) -> di
     annotations.pop(local.ACTUAL_CAPACITY, None)  # so an agent of any version reports on the data, which confirms it
     metadata = {"name": trashed.name, "labels": old.labels, "annotations": annotations, "finalizers": [local.FINALIZER]}
     spec = {**trashed.spec.volume["spec"], "claimRef": claim_reference(claim)}
+    if annotations.pop(WAS_RETAINED, None):
+        spec[POLICY] = "Retain"
     return {"apiVersion": "v1", "kind": PersistentVolume.KIND, "metadata": metadata, "spec": spec}
 
 

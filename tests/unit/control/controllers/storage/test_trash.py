@@ -114,8 +114,9 @@ async def test_replaced_data_gets_its_own_identity_in_the_trash(now, spec, sourc
     client.get.assert_awaited_once_with(Namespace, "kube-system")
     record = TrashedVolume.from_dict(client.create.await_args.args[0])
     assert (record.name, record.spec.volume_uid, record.spec.expiration_time) == ("pvc-2", "2", expires)
-    assert record.volume.metadata.annotations == KEPT | {DATA_ID: "data"}
-    assert record.spec.volume["spec"] == retained["spec"] | source
+    assert record.volume.metadata.annotations == KEPT | {DATA_ID: "data", trash.WAS_RETAINED: "true"}
+    assert record.spec.volume["spec"] == spec | source
+    assert trash._restored_volume(record, claim())["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
 
 
 REQUEST = ((claim(), "shop-uid"),)
