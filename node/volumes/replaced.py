@@ -23,13 +23,14 @@ from steersman_common.volumedata import data_id
 NOTE_PREFIX: Final = ".replaced-"
 
 
-def new_place(volume: PersistentVolume, notes: Path) -> Path:
+def new_place(volume: PersistentVolume, notes: Path, *, goes_to_trash: bool = True) -> Path:
     """Return the path to which the caller renames a volume's data. The caller holds the volume's lock."""
     uid, old = SystemEntropy().uid(), provisioned.path_of(volume)
     path = old.with_name(f"pvc-{uid}")
     description = {"volumeMode": volume.spec.get("volumeMode", "Filesystem"), **provisioned.read_description(old)}
     write_atomically(provisioned.description_of(path), msgspec.json.encode(description | {"uid": uid}))
-    write_atomically(notes / f"{NOTE_PREFIX}{uid}", msgspec.json.encode(volume.to_dict()), durable=True)
+    if goes_to_trash:
+        write_atomically(notes / f"{NOTE_PREFIX}{uid}", msgspec.json.encode(volume.to_dict()), durable=True)
     lineage.record(volume, Lineage())  # the new data must not inherit it, even if the agent is killed
     return path
 

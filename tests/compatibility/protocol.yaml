@@ -857,6 +857,7 @@ steersman.v1.VolumesStart.lineage: 11 string
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
 steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
 steersman.v1.VolumesStart.node: 1 string
+steersman.v1.VolumesStart.renames_orphan: 12 bool
 steersman.v1.VolumesStart.spare_bytes: 6 uint64
 steersman.v1.VolumesStart.volumes: 2 repeated bytes
 steersman.v1.VolumesStart.wants_lineage: 10 bool

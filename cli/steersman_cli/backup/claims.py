@@ -74,6 +74,7 @@ class VolumeRestorer:
     Attributes:
         target: the node to restore on. "": the volume's own node, or another if that one has left the cluster.
         keep_changes: whether the saved data counts as present if it has changed since.
+        renames_orphan: whether an orphan at a volume's new place is kept under a new name, instead of being an error.
     """
 
     client: AsyncClient
@@ -82,6 +83,7 @@ class VolumeRestorer:
     target: str = ""
     overwrite: bool = False
     keep_changes: bool = False
+    renames_orphan: bool = False
     _commits: dict[str, transfer.Commit] = field(default_factory=dict)  # by PersistentVolume
     _swaps: dict[str, asyncio.Future[VolumeEnd]] = field(default_factory=dict)  # by PersistentVolume
 
@@ -171,6 +173,7 @@ class VolumeRestorer:
                 overwrite=overwrite,
                 spare_bytes=spare_bytes,
                 lineage=saved.lineage,
+                renames_orphan=self.renames_orphan,
             ) as commit,
         ):
             yield commit

@@ -67,6 +67,7 @@ class _Call:
         spare_bytes: int = 0,
         wants_lineage: bool = False,
         lineage: str = "",
+        renames_orphan: bool = False,
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
@@ -80,6 +81,7 @@ class _Call:
                     spare_bytes=spare_bytes,
                     wants_lineage=wants_lineage,
                     lineage=lineage,
+                    renames_orphan=renames_orphan,
                 )
             )
         )
@@ -211,11 +213,12 @@ async def staged_import(
     overwrite: bool,
     spare_bytes: int = 0,
     lineage: str = "",
+    renames_orphan: bool = False,
 ) -> AsyncIterator[Commit]:
     """Unpack an archive beside a volume. The volume changes only if the block calls the function that it gets.
 
     The node uses only free space. With the archive's size in `spare_bytes`, it also leaves room for the replaced data
-    to stay in the trash.
+    to stay in the trash. With `renames_orphan`, an orphan at the volume's path gets a new name, and stays an orphan.
 
     Raises ApiError, DataExistsError, VolumeError.
     """
@@ -231,6 +234,7 @@ async def staged_import(
             hold=True,
             spare_bytes=spare_bytes,
             lineage=lineage,
+            renames_orphan=renames_orphan,
         )
         if overwrite and not ready.holds and "uid" in volume["metadata"]:
             progress.warn(f"the agent of {node} is too old to keep the replaced data in the trash")

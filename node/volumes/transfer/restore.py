@@ -77,7 +77,8 @@ class Target:
 class Restore:
     """The restore of one volume. `request` returns the current facts for the gate.
 
-    `is_assigned` says whether the PersistentVolume is on this node already. `replaced` is the old data's new name.
+    `is_assigned` says whether the PersistentVolume is on this node already. `replaced` is the name under which the old
+    data goes to the trash. With `renames_orphan`, the data of an unassigned volume gets a new name, and stays an orphan.
     """
 
     def __init__(
@@ -88,6 +89,7 @@ class Restore:
         *,
         overwrite: bool,
         is_assigned: bool,
+        renames_orphan: bool = False,
     ) -> None:
         self._volume = volume
         self._path = provisioned.path_of(volume)
@@ -95,6 +97,7 @@ class Restore:
         self._request = request
         self._overwrite = overwrite
         self._is_assigned = is_assigned
+        self._renames_orphan = renames_orphan and not (overwrite or is_assigned or shared.is_shared(volume))
         self.replaced = ""
 
     def _has_data(self) -> bool:
@@ -116,7 +119,7 @@ class Restore:
             request = dataclasses.replace(request, pods=())
         if refusal := decide(request):
             raise ConfigError(refusal)
-        if has_data and not self._overwrite:
+        if has_data and not (self._overwrite or self._renames_orphan):
             raise DataExistsError(f"{self._path} already has data")
 
     @contextmanager
@@ -158,7 +161,9 @@ class Restore:
         with provisioned.volume_lock(self._volume), staging.staged(self._path, "replaced", self._notes) as discarded:
             self._check()
             image, old = provisioned.image_of(self._volume), discarded
-            if self._has_data() and self._was_used():
+            if self._has_data() and self._renames_orphan:
+                old = replaced.new_place(self._volume, self._notes, goes_to_trash=False)
+            elif self._has_data() and self._was_used():
                 old = replaced.new_place(self._volume, self._notes)
                 self.replaced = old.name
             kernel.unmount(self._path)

@@ -195,7 +195,12 @@ class VolumeStreams:
         keeps_old_data = bool(start.spare_bytes) or not hold  # clients before 0.5 set neither
         is_assigned = volume.name in self._assignments.volumes
         restore = Restore(
-            volume, self._notes, lambda: self._overwrite_request(volume), overwrite=overwrite, is_assigned=is_assigned
+            volume,
+            self._notes,
+            lambda: self._overwrite_request(volume),
+            overwrite=overwrite,
+            is_assigned=is_assigned,
+            renames_orphan=start.renames_orphan,
         )
         with restore.directory(self._room, keeps_old_data=keeps_old_data) as target:
             peer.send(Frame(volumes_ready=pb.VolumesReady(holds=hold)))

@@ -314,6 +314,24 @@ async def test_an_import_never_replaces_a_copy_that_another_volume_has_adopted(h
     assert "the volume other uses" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)
 
 
+@pytest.mark.parametrize("watched", [False, True])
+async def test_an_orphan_in_the_way_keeps_its_data_under_a_new_name(host: TransferHost, watched: bool) -> None:
+    document = host.document(1, watched=watched)
+    (host.mount(document) / "rows").write_text("saved")
+    archive = await host.export(document)
+    (host.mount(document) / "rows").write_text("newer")
+    assert await host.restore(document, archive, renames_orphan=True) == ""
+    assert (host.mount(document) / "rows").read_text() == "saved"
+    (name,) = {path.stem for path in host.parent.glob("pvc-*")} - {document["metadata"]["name"]}
+    orphan = host.document(2, local={"path": str(host.parent / name)})
+    assert (host.mount(orphan) / "rows").read_text() == "newer"
+    assert not list(host.notes.glob(".replaced-*")), "it does not go to the trash"
+
+    document["metadata"]["uid"] = "assigned"
+    host.assignments.volumes[document["metadata"]["name"]] = PersistentVolume.from_dict(document)
+    assert "already has data" in await host.restore(document, archive, renames_orphan=True)
+
+
 @pytest.mark.parametrize("obstacle", ["in the trash", "another command has created", "was cancelled"])
 async def test_a_refused_overwrite_leaves_the_data(host: TransferHost, obstacle: str) -> None:
     document = host.document(1, watched=True)

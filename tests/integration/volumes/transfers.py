@@ -52,9 +52,9 @@ class TransferHost:
     def mount(self, document: dict[str, Any]) -> Path:
         return provisioned.prepare(PersistentVolume.from_dict(document), self.notes)
 
-    async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame) -> list[Frame]:
+    async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame, **options: Any) -> list[Frame]:
         peer = Peer(list(frames))
-        await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()]), peer)
+        await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()], **options), peer)
         assert {path.suffix for path in self.parent.glob(".pvc-*")} <= {".json"}, "temporary volumes are deleted"
         return peer.sent
 
@@ -63,7 +63,9 @@ class TransferHost:
         assert frames[-1].HasField("exit"), frames[-1]
         return b"".join(frame.stdout for frame in frames)
 
-    async def restore(self, document: dict[str, Any], archive: bytes, mode: Start.Mode = Start.IMPORT) -> str:
+    async def restore(
+        self, document: dict[str, Any], archive: bytes, mode: Start.Mode = Start.IMPORT, **options: Any
+    ) -> str:
         """Returns the refusal, or ""."""
         end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
-        return (await self.call(mode, document, Frame(stdin=archive), end))[-1].refused.message
+        return (await self.call(mode, document, Frame(stdin=archive), end, **options))[-1].refused.message

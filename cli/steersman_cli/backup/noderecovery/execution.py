@@ -119,7 +119,7 @@ class Executor:
             await volumes.recreate_on(self._client, await self._unmoved(claim), await self._client.get(Node, plan.node))
             return
         assert plan.backup is not None
-        restorer = VolumeRestorer(self._client, plan.backup, self._progress, target=plan.node)
+        restorer = VolumeRestorer(self._client, plan.backup, self._progress, target=plan.node, renames_orphan=True)
         for attempt in range(1, READ_ATTEMPTS + 1):
             try:
                 await restorer.into_volume(plan.copies[claim.key], await self._unmoved(claim))

@@ -1,4 +1,7 @@
-"""Chooses the node for a group of claims: the scheduler's best node that has room and no other copy of the data."""
+"""Chooses the node for a group of claims: the scheduler's best node that has room.
+
+A node with an orphaned copy of the data comes last. The restore keeps that copy under a new name.
+"""
 
 from __future__ import annotations
 
@@ -41,11 +44,14 @@ class Disk(NamedTuple):
 class Placer:
     """Places one group after another. The pods and volumes of each count for the later groups."""
 
-    def __init__(self, client: AsyncClient, listing: Listing, lost_node: str, bound_claims: Container[str]) -> None:
+    def __init__(
+        self, client: AsyncClient, listing: Listing, lost_node: str, bound_claims: Container[str], empty: Container[str]
+    ) -> None:
         self._client = client
         self._listing = listing
         self._lost_node = lost_node
         self._bound_claims = bound_claims
+        self._empty = empty  # the claims that start empty, and would get an orphan's data
         self._assumed: list[scheduling_pb2.FitRequest.Assumed] = []
         self._promised = Counter[tuple[str, int]]()  # bytes, by node and device
 
@@ -58,7 +64,7 @@ class Placer:
             nodes = [started]
         attempted = {annotations_of(claim.volume).get(RESTORED_TO) for claim in group.claims}
         obstacles = []
-        for node in sorted(nodes, key=lambda node: node not in attempted):
+        for node in sorted(nodes, key=lambda node: (node not in attempted, self._has_orphan(group, node))):
             try:
                 self._check_unoccupied(group, node)
                 self._promised += await self._check_room(group, sizes, node)
@@ -96,26 +102,33 @@ class Placer:
                 volumes.append(volume)
         return json.dumps(pod | {"spec": pod["spec"] | {"volumes": volumes}}).encode()
 
+    def _has_orphan(self, group: Group, node: str) -> bool:
+        paths = {_path(claim.volume) for claim in group.claims if "local" in claim.volume["spec"]}
+        return any(
+            (copy.node, copy.status) == (node, ORPHANED) and copy.path in paths for copy in self._listing.volumes
+        )
+
     def _check_unoccupied(self, group: Group, node: str) -> None:
-        """Raise BackupError if a node has, or may have, other data where the volumes would go."""
+        """Raise BackupError if a node has, or may have, data where the volumes would go that cannot be renamed."""
         if reason := self._listing.unsearched.get(node):
             raise BackupError(f"{node} does not answer ({reason})")
         listing = self._listing.on(node)
-        orphans = {copy.path: copy for copy in listing.volumes if copy.status == ORPHANED}
         for claim in group.claims:
             if claim.moved_to or claim.is_unpinned:
                 continue
             path, own = _path(claim.volume), claim.volume["metadata"]["name"]
-            others = [other for other in (*listing.volumes, *listing.trash) if other.status != ORPHANED]
-            names = [other.name for other in others if is_part_of(other.path, path)]
-            if names := [name for name in names if name not in (own, local.journal_name(own))]:
-                raise BackupError(f"{node} has the volume {names[0]} in the directory that {claim.key} needs")
-            if (copy := orphans.get(path)) is None:
-                continue
-            annotations = annotations_of(claim.volume)
-            is_own = annotations.get(RESTORED_TO) == node and local.COPIED_TO not in annotations
-            if not is_own or copy.document.get("uid") != "":
-                raise BackupError(f"{node} has an orphaned copy of {claim.key}, which `steer volume list` describes")
+            for other in (*listing.volumes, *listing.trash):
+                if not is_part_of(other.path, path):
+                    continue
+                if other.status == ORPHANED and claim.key in self._empty:
+                    raise BackupError(
+                        f"{node} has an orphaned copy of {claim.key}, which `steer volume list` describes"
+                    )
+                if other.status != ORPHANED and other.name not in (own, local.journal_name(own)):
+                    raise BackupError(
+                        f"{node} has the volume {other.name} in the directory that {claim.key} needs. Add a node, or "
+                        "use `steer backup restore` with --claim and --into"
+                    )
 
     async def _check_room(self, group: Group, sizes: Mapping[str, int], node: str) -> Counter[tuple[str, int]]:
         """Return the bytes that a group needs on each of a node's disks. Raises BackupError if they are not free."""

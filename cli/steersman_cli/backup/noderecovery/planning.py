@@ -139,7 +139,7 @@ async def make_plan(client: AsyncClient, repository: Repository, request: pb.Rec
         name, objects, survey, warnings=[*survey.warnings, *_check_start_empty(request, objects, survey)]
     )
     bound = {claim_key(claim) for claim in objects.claims if claim["spec"].get("volumeName")}
-    placer = Placer(client, listing, name, bound)
+    placer = Placer(client, listing, name, bound, set(request.start_empty))
     holds = {claim_key(claim): decide(UseClaim(KubeObject.from_dict(claim))) for claim in objects.claims}
     for group in survey.groups:
         plan = await _choose_data(group, repository, request)

@@ -148,6 +148,13 @@ async def test_a_node_with_an_orphaned_copy_is_avoided_unless_an_interrupted_rec
     assert await cluster.actions() == {"data": "Restore b"}
 
 
+async def test_an_orphaned_copy_on_every_node_blocks_only_an_empty_start(cluster):
+    cluster.add_claim("data")
+    cluster.listing.volumes.extend(Volume("data", ORPHANED, node, "/volumes/data") for node in "bc")
+    assert await cluster.actions() == {"data": "Restore b"}
+    assert await cluster.actions(start_empty=["shop/data"]) == {"data": "Blocked"}
+
+
 async def test_a_node_on_which_an_adopted_copy_has_the_directory_is_avoided(cluster):
     cluster.add_claim("data")
     cluster.listing.volumes.append(Volume("data-b", "Bound", "b", "/volumes/data"))
