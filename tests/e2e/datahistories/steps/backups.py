@@ -45,7 +45,10 @@ def judge_new(user: History, status: int) -> list[Backup]:
         model.require(not (lacking and backup.is_complete), f"the backup is Complete without {sorted(lacking)}")
         if backup.live and user.repository.is_readable:
             lines = [line for line in user.steer("backup list").output.splitlines() if backup.id in line]
-            model.require(any(map(LIVE.search, lines)), f"nothing says that {backup.id} has copies of live files")
+            # A partial backup has another status, so only the column of claims shows its live copies.
+            claims = {key for key, label in backup.claims.items() if label in backup.live}
+            is_shown = any(LIVE.search(line) or any(key in line for key in claims) for line in lines)
+            model.require(is_shown, f"nothing says that {backup.id} has copies of live files")
     return backups
 
 
