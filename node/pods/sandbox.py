@@ -83,7 +83,7 @@ async def set_up(context: PodContext) -> None:
             if interface_sysctls:
                 await in_thread(sysctls.write_in, context.sandbox.netns, interface_sysctls)
             phase.labels("network").observe(clock() - sandbox_ready_at)
-    if context.sandbox.is_new and local.sandbox_ready and claim_names(pod):
+    if local.sandbox_ready and claim_names(pod) and not await _is_running(context):
         await _await_assignments(context)
     attached_at = clock()
     await set_up_volumes(context, resumed=local.sandbox_ready)
@@ -92,6 +92,12 @@ async def set_up(context: PodContext) -> None:
     local.sandbox_ready = True
     if local.readdressed:
         await readdressing.restart_containers(context)
+
+
+async def _is_running(context: PodContext) -> bool:
+    """Whether a container of the pod runs. After a reboot, its checkpoint may still say so. Raises RuntimeFailure."""
+    ids = {state.container_id for state in context.local.every()}
+    return any(container.running and container.id in ids for container in await context.host.runtime.containers())
 
 
 async def _await_assignments(context: PodContext) -> None:
@@ -111,7 +117,7 @@ async def _await_assignments(context: PodContext) -> None:
 async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
     """Set up the volumes that containers mount. Like the kubelet, ignore unused volumes. Raises VolumeError."""
     host, pod = context.host, context.pod
-    is_running = any(isinstance(container.state, Running) for container in context.local.every())
+    is_running = resumed and bool(claim_names(pod)) and await _is_running(context)
     surroundings = dataclasses.replace(
         host.surroundings(context.local.ip, pod.uid), resumed=resumed, is_running=is_running
     )

@@ -64,7 +64,7 @@ class Surroundings:
     attachments: Mapping[str, VolumeAttachment] = field(default_factory=dict)
     node: str = ""  # this node's name
     resumed: bool = False  # an earlier agent has set up the pod's volumes, and its containers may be running
-    is_running: bool = False  # one of its containers runs, unlike after a reboot
+    is_running: bool = False  # it has claims, and one of its containers runs, unlike after a reboot
 
 
 class _Budget:

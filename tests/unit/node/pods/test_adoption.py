@@ -66,7 +66,7 @@ async def test_a_sidecar_is_not_ready_while_the_init_container_before_it_runs_ag
 
 
 async def test_a_pod_counts_as_new_to_its_volumes_in_every_attempt_after_a_reboot(node: Any, monkeypatch: Any) -> None:
-    await node.start(make_pod())
+    await node.start(make_pod(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]))
     lose_disk(monkeypatch)
     await node.restart()
     assert Volumes.set_up.call_args.args[1].is_running
