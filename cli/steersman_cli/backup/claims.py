@@ -147,7 +147,8 @@ class VolumeRestorer:
             volume = merge_patch(volume, {"metadata": {"annotations": {local.SIZE: local.WATCHED}}})
 
         async def archive() -> AsyncGenerator[bytes, None]:
-            if moves:  # the node has accepted the transfer, so it has no other data at that place
+            # A later run may erase unused data at a marked place, so another copy must not be there.
+            if moves and (is_own_copy or not await self._will_rename(volume, node.name)):
                 await self._mark(volume, node.name)
             self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
             chunks = self.backup.read(saved.part)
@@ -235,6 +236,13 @@ class VolumeRestorer:
                 self.progress.warn(f"moving the current data of {volume.claim} to {node.name} did not finish: {error}")
         document: Document = await self.client.get(VOLUMES, volume.name)
         return document
+
+    async def _will_rename(self, volume: Document, node: str) -> bool:
+        """Whether a node has accepted a transfer although it has an orphan at the volume's path."""
+        if not self.renames_orphan:
+            return False
+        place = (str(volumebuilder.path_of(volume)), ORPHANED)
+        return any((copy.path, copy.status) == place for copy in (await list_volumes(self.client, node)).volumes)
 
     async def _mark(self, volume: Document, node: str | None) -> None:
         await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
