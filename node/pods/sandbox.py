@@ -83,10 +83,12 @@ async def set_up(context: PodContext) -> None:
             if interface_sysctls:
                 await in_thread(sysctls.write_in, context.sandbox.netns, interface_sysctls)
             phase.labels("network").observe(clock() - sandbox_ready_at)
-    if local.sandbox_ready and claim_names(pod) and not await _is_running(context):
+    had_claims = local.sandbox_ready and bool(claim_names(pod))
+    is_running = had_claims and await _is_running(context)
+    if had_claims and not is_running:
         await _await_assignments(context)
     attached_at = clock()
-    await set_up_volumes(context, resumed=local.sandbox_ready)
+    await set_up_volumes(context, resumed=local.sandbox_ready, is_running=is_running)
     _write_etc_files(context)
     phase.labels("volumes").observe(clock() - attached_at)
     local.sandbox_ready = True
@@ -114,10 +116,9 @@ async def _await_assignments(context: PodContext) -> None:
         raise Stopping
 
 
-async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
+async def set_up_volumes(context: PodContext, *, resumed: bool = False, is_running: bool = False) -> None:
     """Set up the volumes that containers mount. Like the kubelet, ignore unused volumes. Raises VolumeError."""
     host, pod = context.host, context.pod
-    is_running = resumed and bool(claim_names(pod)) and await _is_running(context)
     surroundings = dataclasses.replace(
         host.surroundings(context.local.ip, pod.uid), resumed=resumed, is_running=is_running
     )
