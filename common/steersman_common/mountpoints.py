@@ -6,6 +6,7 @@ Whatever is written below an empty mount point fills the wrong disk, and is hidd
 from __future__ import annotations
 
 import os
+import posixpath
 import re
 import sys
 from pathlib import Path
@@ -13,6 +14,11 @@ from typing import Final
 
 FSTAB: Final = Path("/etc/fstab")
 UNITS: Final = Path("/etc/systemd/system")
+
+
+def normalized(path: str) -> str:
+    """Return a path from a manifest as an absolute one, without "..", "." and repeated or trailing slashes."""
+    return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
 def unescaped(point: str) -> str:

@@ -22,8 +22,8 @@ from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common import localvolumes as local
 from steersman_common.trash import CLASS_PERIOD, PERIOD
+from steersman_common.volumelisting import HOSTNAME
 
-HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
 OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation that overrides storageClassName
 SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data

@@ -6,7 +6,6 @@ belongs to a disposable node, so tutorials write to /etc or /home without a seco
 
 from __future__ import annotations
 
-import posixpath
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
@@ -16,6 +15,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman_common.localvolumes import PROVISIONED_BY
 from steersman_common.managers import COMPOSE_PROJECT
+from steersman_common.mountpoints import normalized
 
 
 def validate(request: Request, view: View) -> ApiError | None:
@@ -54,4 +54,4 @@ def _writable_paths(request: Request, document: Document) -> Iterator[tuple[Pure
 
 
 def _normalized(path: str) -> PurePosixPath:
-    return PurePosixPath(posixpath.normpath("/" + path.lstrip("/")))
+    return PurePosixPath(normalized(path))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import posixpath
 from collections.abc import Iterable
 
 from node.state.persistentvolumes import PersistentVolume
@@ -10,6 +9,7 @@ from node.volumes.provisioned import to_delete
 from steersman.types.core import Pod, Volume
 from steersman_common.gate.erasing import PathUser
 from steersman_common.localvolumes import is_local, node_of
+from steersman_common.mountpoints import normalized
 from steersman_common.references import claim_name
 
 _links: dict[str, str] = {}  # by path: the part of a provisioned volume to which its symbolic links lead
@@ -18,11 +18,7 @@ _links: dict[str, str] = {}  # by path: the part of a provisioned volume to whic
 def path_in(volume: PersistentVolume) -> str:
     """Return the host path of a volume, or "" if it has another kind of source."""
     source = volume.spec.get("local") or volume.spec.get("hostPath")
-    return _normalized(source["path"]) if source else ""
-
-
-def _normalized(path: str) -> str:
-    return posixpath.normpath(f"/{path.lstrip('/')}")
+    return normalized(source["path"]) if source else ""
 
 
 def chosen_paths(pod: Pod, pod_volume: Volume, volumes: Iterable[PersistentVolume]) -> list[str]:
@@ -38,7 +34,7 @@ def chosen_paths(pod: Pod, pod_volume: Volume, volumes: Iterable[PersistentVolum
     parts = {""}
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         parts |= {mount.sub_path for mount in container.volume_mounts if mount.name == pod_volume.name}
-    return [_normalized(f"{root}/{part}") for root in roots for part in sorted(parts)]
+    return [normalized(f"{root}/{part}") for root in roots for part in sorted(parts)]
 
 
 def _is_hand_made(volume: PersistentVolume) -> bool:

@@ -23,6 +23,7 @@ from steersman_cli.volumes.transfer import format_size
 from steersman_common import localvolumes as local
 from steersman_common.gate.erasing import is_part_of
 from steersman_common.savedobjects import controller_of
+from steersman_common.volumebuilder import path_of
 from steersman_common.volumelisting import ORPHANED, Listing
 
 CALL_TIMEOUT_S: Final = 30.0
@@ -103,7 +104,7 @@ class Placer:
         return json.dumps(pod | {"spec": pod["spec"] | {"volumes": volumes}}).encode()
 
     def _has_orphan(self, group: Group, node: str) -> bool:
-        paths = {_path(claim.volume) for claim in group.claims if "local" in claim.volume["spec"]}
+        paths = {str(path_of(claim.volume)) for claim in group.claims if "local" in claim.volume["spec"]}
         return any(
             (copy.node, copy.status) == (node, ORPHANED) and copy.path in paths for copy in self._listing.volumes
         )
@@ -116,7 +117,7 @@ class Placer:
         for claim in group.claims:
             if claim.moved_to or claim.is_unpinned:
                 continue
-            path, own = _path(claim.volume), claim.volume["metadata"]["name"]
+            path, own = str(path_of(claim.volume)), claim.volume["metadata"]["name"]
             for other in (*listing.volumes, *listing.trash):
                 if not is_part_of(other.path, path):
                     continue
@@ -134,7 +135,7 @@ class Placer:
         """Return the bytes that a group needs on each of a node's disks. Raises BackupError if they are not free."""
         needed = Counter[tuple[str, int]]()
         for claim in group.claims:
-            if claim.key not in sizes or (disk := await self._disk(node, _path(claim.volume))) is None:
+            if claim.key not in sizes or (disk := await self._disk(node, str(path_of(claim.volume)))) is None:
                 continue
             place = (node, disk.device)
             needed[place] += sizes[claim.key]
@@ -152,7 +153,3 @@ class Placer:
             raise BackupError(f"{node} cannot measure its free space ({body})")
         answer = json.loads(body)
         return Disk(answer["device"], answer["bytes"])
-
-
-def _path(volume: Document) -> str:
-    return str(PurePosixPath(volume["spec"]["local"]["path"]))
