@@ -75,7 +75,7 @@ def assert_true_list_of_pods(cluster: Monitored) -> None:
 
 
 def test_no_alert_is_pending_or_firing(cluster: Monitored) -> None:
-    assert cluster.prometheus.range("ALERTS", 45) == []
+    assert cluster.prometheus.range('ALERTS{alertname!="Watchdog"}', 45) == []
 
 
 def test_every_rule_evaluates(cluster: Monitored) -> None:

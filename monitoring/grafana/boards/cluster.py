@@ -12,6 +12,7 @@ from monitoring.grafana.queries import LOST_NODES, READY_NODES, STATE, among, ot
 PODS: Final = queries.active_pods()
 # Without Steersman's rules, Prometheus has no alerts either. A recorded series shows that it has them.
 RULES_ARE_LOADED: Final = "group(node:memory_utilization:ratio)"
+FIRING: Final = 'ALERTS{alertstate="firing", severity!="none"}'  # without Watchdog, which always fires
 # An alert's label `object`, as a regular expression -> the dashboard that explains it. The last match counts.
 DASHBOARD_OF_OBJECT: Final = {
     ".*": "control-plane",
@@ -26,7 +27,7 @@ DASHBOARD_OF_OBJECT: Final = {
 
 
 def _alert_table() -> Panel:
-    alerts = 'ALERTS{alertstate="firing"}'
+    alerts = FIRING
     for pattern, board in DASHBOARD_OF_OBJECT.items():
         alerts = f'label_replace({alerts}, "board", "{board}", "object", "{pattern}")'
     for label in ("envoy_route", "envoy_cluster_name"):
@@ -98,7 +99,7 @@ CLUSTER: Final = Board(
         (
             number(
                 "Alerts firing",
-                f'count(ALERTS{{alertstate="firing", severity!="info"}}) or 0 * {RULES_ARE_LOADED}',
+                f'count(ALERTS{{alertstate="firing", severity!~"info|none"}}) or 0 * {RULES_ARE_LOADED}',
                 panels.ANY_IS_BAD,
                 description="Alerts with the severity info do not count.",
             ),
@@ -134,7 +135,7 @@ CLUSTER: Final = Board(
             graph(
                 "Alerts over time",
                 {
-                    "{{alertname}}": 'count by (alertname) (ALERTS{alertstate="firing"}) or on () '
+                    "{{alertname}}": f"count by (alertname) ({FIRING}) or on () "
                     + queries.labelled(f"0 * {RULES_ARE_LOADED}", "alertname", "None")
                 },
                 counted("alerts"),

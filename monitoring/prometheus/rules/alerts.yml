@@ -2,6 +2,7 @@
 #   critical   something is failing, or the next fault causes an outage: act now
 #   warning    it will get worse without intervention: act today
 #   info       no action is required
+#   none       not a problem: only Watchdog
 # Names that kubernetes-mixin has too mean the same here. Tests: tests/integration/monitoring.
 #
 # The home dashboard lists alerts by three more labels:
@@ -756,3 +757,16 @@ groups:
           description: >-
             The target's metrics are missing, so alerts that depend on them cannot fire. The /targets page of Prometheus shows
             the error.
+
+      - alert: Watchdog
+        expr: vector(1)
+        labels:
+          severity: none
+          rank: "6"
+          object: prometheus
+          command: steer monitoring status
+        annotations:
+          summary: Prometheus is running and evaluates its rules
+          description: >-
+            This alert always fires. Send it to a service outside the cluster, which can then report that it has stopped
+            arriving because the cluster or its monitoring is down.

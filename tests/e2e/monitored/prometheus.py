@@ -43,8 +43,9 @@ class Prometheus:
         return self.get("query_range", query=query, start=now - seconds, end=now, step=STEP_S)["result"]
 
     def alerts(self, state: str = "") -> list[Labels]:
-        """The labels of the alerts in a state, or of all that are pending or firing."""
-        return [alert["labels"] for alert in self.get("alerts")["alerts"] if state in ("", alert["state"])]
+        """The labels of the alerts in a state, or of all that are pending or firing, without Watchdog."""
+        alerts = [alert["labels"] for alert in self.get("alerts")["alerts"] if state in ("", alert["state"])]
+        return [alert for alert in alerts if alert["alertname"] != "Watchdog"]
 
     def rules(self) -> list[dict[str, Any]]:
         return [rule for group in self.get("rules")["groups"] for rule in group["rules"]]

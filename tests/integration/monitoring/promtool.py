@@ -29,9 +29,9 @@ def expect(query: str, at: str, samples: Mapping[str, float]) -> Test:
 
 
 def firing(at: str, *alerts: str) -> Test:
-    """All alerts that fire at a time, each as "NAME OBJECT"."""
+    """All alerts that fire at a time, except Watchdog, each as "NAME OBJECT"."""
     samples = {'{{alertname="{}",object="{}"}}'.format(*alert.split()): 1 for alert in alerts}
-    return expect('count by (alertname, object) (ALERTS{alertstate="firing"})', at, samples)
+    return expect('count by (alertname, object) (ALERTS{alertstate="firing", alertname!="Watchdog"})', at, samples)
 
 
 def scenario(series: Series, *expectations: Test, interval: str = "15s") -> Test:

@@ -83,7 +83,12 @@ ONE_OF_THREE = {
     'steersman_raft_is_leader{instance="a"}': "0x20",
     **{f'steersman_raft_member_reachable{{instance="a",member="{name}"}}': f"{int(name == 'a')}x20" for name in "abc"},
 }
+WATCHDOG = {
+    'ALERTS{alertname="Watchdog",alertstate="firing",severity="none"}': "1x20",
+    'node:memory_utilization:ratio{node="a"}': "0x20",
+}
 CASES = {
+    "the_watchdog_is_not_a_problem": (WATCHDOG, ("cluster", "Alerts firing"), 0),
     "a_minority_of_members_is_no_quorum": (ONE_OF_THREE, ("cluster", "Members reachable"), NO_VALUE),
     "the_state_that_a_minority_serves_is_unknown": (MIXED | ONE_OF_THREE, ("cluster", "Nodes ready"), None),
     "pods_of_a_dead_node_are_not_ready": (MIXED, ("cluster", "Pods ready"), 1),

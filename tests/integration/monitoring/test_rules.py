@@ -421,7 +421,7 @@ CASES: dict[str, Case] = {
 
 def alerts() -> list[dict[str, Any]]:
     groups = yaml.safe_load((RULES / "alerts.yml").read_text())["groups"]
-    return [rule for group in groups for rule in group["rules"]]
+    return [rule for group in groups for rule in group["rules"] if rule["alert"] != "Watchdog"]
 
 
 def minutes(text: str) -> float:

@@ -57,6 +57,11 @@ def fires(directory: Path, series: Series, at: str, *alerts: str) -> None:
     check(directory, scenario(LEADER | series, firing(at, *alerts)), every="1m")
 
 
+def test_the_watchdog_fires_without_any_series(tmp_path: Path) -> None:
+    watchdog = 'count by (alertname) (ALERTS{alertstate="firing", severity="none"})'
+    check(tmp_path, scenario({}, expect(watchdog, "0s", {'{alertname="Watchdog"}': 1})))
+
+
 # --- one cause gives one page ---
 
 
@@ -236,7 +241,7 @@ def over_days(directory: Path, series: Series, *expectations: dict[str, object])
 def test_a_node_that_renews_its_certificate_never_alerts(tmp_path: Path) -> None:
     renewed = " ".join(f"{round((7 + 3.5 * renewals) * DAY)}x13" for renewals in range(4))
     series = {'kubelet_certificate_manager_client_expiration_seconds{node="n"}': renewed}
-    over_days(tmp_path, series, expect("count_over_time(ALERTS[13d])", "13d", {}))
+    over_days(tmp_path, series, expect('count_over_time(ALERTS{severity!="none"}[13d])', "13d", {}))
 
 
 def test_a_node_that_cannot_renew_alerts_two_days_before_the_expiry(tmp_path: Path) -> None:
@@ -247,7 +252,9 @@ def test_a_node_that_cannot_renew_alerts_two_days_before_the_expiry(tmp_path: Pa
 def test_a_new_cluster_has_a_day_for_its_first_backup(tmp_path: Path) -> None:
     series = {"steersman_backup_last_success_timestamp_seconds": NEVER}
     series['kube_namespace_created{namespace="kube-system"}'] = NEVER
-    over_days(tmp_path, series, expect("ALERTS", "18h", {}), firing("30h", "SteersmanNoBackup backups"))
+    over_days(
+        tmp_path, series, expect('ALERTS{severity!="none"}', "18h", {}), firing("30h", "SteersmanNoBackup backups")
+    )
 
 
 def test_manual_backups_that_stop_alert_after_36_hours(tmp_path: Path) -> None:
