@@ -14,7 +14,18 @@ from tests.world import names
 
 SUITE, PYTHON = "trixie", "3.13"
 ARCHIVE = "debian-13-generic-amd64.tar.xz"
-HOST_PACKAGES = ("catatonit", "containerd", "crun", "ipvsadm", "isal", "nftables", "pigz", "prometheus", "restic")
+HOST_PACKAGES = (
+    "catatonit",
+    "containerd",
+    "crun",
+    "ipvsadm",
+    "isal",
+    "nftables",
+    "pigz",
+    "prometheus",
+    "prometheus-alertmanager",
+    "restic",
+)
 BUILDER_PACKAGES = ("ansible-core", "python3-pip-whl", "rsync")  # scripts/vagrant/build installs them
 VAGRANT_KEYS = (
     "usr/share/rubygems-integration/all/gems/vagrant-*/keys/vagrant.pub",
@@ -37,7 +48,7 @@ rm -r /etc/sudoers.d/build /var/lib/apt/lists/*
 . /etc/os-release
 printf 'deb https://deb.debian.org/%s main\\n' "debian $VERSION_CODENAME"{,-updates} \\
   "debian-security $VERSION_CODENAME-security" >/etc/apt/sources.list
-systemctl disable containerd prometheus  # the roles start what they need
+systemctl disable containerd prometheus prometheus-alertmanager  # the roles start what they need
 systemctl mask apt-daily.timer apt-daily-upgrade.timer apt-listchanges.timer man-db.timer
 """
 
