@@ -1,0 +1,220 @@
+"""Builds Alertmanager's configuration from the notification settings, for Alertmanager 0.25 and later. Pure functions.
+
+A user's own configuration keeps its routes and receivers. Steersman's routes come before them, and take only the alerts
+that are no messages: the heartbeat, the inhibitor of `rules.yml`, and the alert of `steer monitoring test`.
+
+The test alert goes to a copy of each integration. Alertmanager's log names the copy, and so tells what became of the test.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import yaml
+
+from monitoring.alertmanager import receivers
+from monitoring.alertmanager.receivers import Integration, NotificationError
+
+RULES: Final = Path(__file__).parent / "rules.yml"  # for each Prometheus that sends to this configuration
+PORT: Final = 9093
+FLAGS: Final = (
+    "--cluster.listen-address=",  # no gossip
+    "--data.maintenance-interval=15s",  # after a power failure, an old notification log would repeat or withhold messages
+    "--log.level=debug",  # a successful delivery is logged only at this level
+    "--log.format=json",
+)
+# By default, a restart of Prometheus forgets that an alert was firing if its `for` is less than 10 minutes.
+PROMETHEUS_FLAGS: Final = ("--rules.alert.for-grace-period=1s",)
+
+TEST_ALERT: Final = "SteersmanTest"
+INHIBITOR: Final = "SteersmanHostInhibitor"
+OUTAGES: Final = "KubeNodeNotReady|SteersmanMemberDown|SteersmanNoLeader|SteersmanPrometheusDown"
+PREFIX: Final = "steersman-"  # of the receivers that this module adds
+NOBODY: Final = f"{PREFIX}nobody"
+EVERYBODY: Final = f"{PREFIX}receivers"
+HEARTBEAT: Final = f"{PREFIX}heartbeat"
+
+Config = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Notifications:
+    """Where alerts go. Every field can contain credentials. `own_config` is the text of an Alertmanager configuration."""
+
+    urls: tuple[str, ...] = ()
+    heartbeat_url: str = ""
+    own_config: str = ""
+
+    @property
+    def has_receivers(self) -> bool:
+        """Whether alerts are sent to anybody."""
+        return bool(self.urls or self.own_config)
+
+    @property
+    def enabled(self) -> bool:
+        """Whether Alertmanager is needed."""
+        return self.has_receivers or bool(self.heartbeat_url)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Destination:
+    """An integration, with its description for the user and the name of the receiver that tests it."""
+
+    description: str
+    integration: Integration
+    test_receiver: str
+    is_heartbeat: bool = False
+
+
+def render(notifications: Notifications) -> str:
+    """Return the text of alertmanager.yml, which includes the messages' templates. Raises NotificationError."""
+    config = _base(notifications)
+    routes: list[Config] = [{"matchers": [f'alertname="{INHIBITOR}"'], "receiver": NOBODY}]
+    config["receivers"].append({"name": NOBODY})
+    tests = []
+    for destination in destinations(notifications):
+        integration = destination.integration
+        if destination.is_heartbeat:
+            config["receivers"].append({"name": HEARTBEAT, integration.key: [integration.config]})
+        copy = {**integration.config, "send_resolved": False}
+        config["receivers"].append({"name": destination.test_receiver, integration.key: [copy]})
+        tests.append({"receiver": destination.test_receiver, "continue": True})
+    own_routes = config["route"].get("routes") or []
+    config["route"]["routes"] = [*routes, _test_route(tests), *_watchdog_routes(notifications, own_routes), *own_routes]
+    config["inhibit_rules"] = [*(config.get("inhibit_rules") or []), *_inhibit_rules()]
+    return yaml.safe_dump(config, sort_keys=False)
+
+
+def destinations(notifications: Notifications) -> list[Destination]:
+    """Return every integration, with the heartbeat last. Raises NotificationError."""
+    listed: list[Destination] = []
+    for receiver in _base(notifications)["receivers"]:
+        for integration in _integrations(receiver):
+            description = integration.describe()
+            if notifications.own_config:
+                description = f"{receiver['name']} ({description})"
+            listed.append(Destination(description, integration, f"{PREFIX}test-{len(listed)}"))
+    if notifications.heartbeat_url:
+        integration = receivers.heartbeat(notifications.heartbeat_url)
+        listed.append(Destination(integration.describe(), integration, f"{PREFIX}test-heartbeat", is_heartbeat=True))
+    return listed
+
+
+def alerting(address: str = f"127.0.0.1:{PORT}") -> Config:
+    """Return the section `alerting` of prometheus.yml for an Alertmanager at this address."""
+    return {"alertmanagers": [{"static_configs": [{"targets": [address]}]}]}
+
+
+def _base(notifications: Notifications) -> Config:
+    if notifications.own_config and notifications.urls:
+        raise NotificationError("give either receivers' URLs or an Alertmanager configuration, not both")
+    if notifications.own_config:
+        return _parse_own(notifications.own_config)
+    receiver: Config = {"name": EVERYBODY}
+    for url in dict.fromkeys(notifications.urls):
+        integration = receivers.parse(url)
+        receiver.setdefault(integration.key, []).append(integration.config)
+    return {"route": _route(), "receivers": [receiver]}
+
+
+def _route() -> Config:
+    standby = ['namespace="steersman-monitoring"', 'object=~"(pod|deployment)/standby(-.*)?"']
+    return {
+        "receiver": EVERYBODY,
+        "group_by": ["alertname", "namespace"],
+        "group_wait": "10s",
+        "group_interval": "1m",
+        "repeat_interval": "4h",
+        "routes": [
+            {"matchers": ['severity=~"info|none"'], "receiver": NOBODY},
+            # The standby waits while the only other node is drained.
+            {"matchers": [*standby, 'alertname=~"KubePodPending|KubeDeployment.*"'], "receiver": NOBODY},
+            # Each host has its own message. The rules have used up most of the two minutes, so it does not wait.
+            {
+                "matchers": [f'alertname=~"{OUTAGES}"'],
+                "group_by": ["alertname", "object"],
+                "group_wait": "1s",
+                "group_interval": "30s",
+            },
+        ],
+    }
+
+
+def _test_route(tests: list[Config]) -> Config:
+    return {
+        "matchers": [f'alertname="{TEST_ALERT}"'],
+        "receiver": NOBODY,
+        "group_by": ["..."],
+        "group_wait": "0s",
+        "group_interval": "30s",  # also the time limit of a delivery
+        "repeat_interval": "1h",
+        "routes": tests,
+    }
+
+
+def _watchdog_routes(notifications: Notifications, own_routes: list[Config]) -> list[Config]:
+    """Send Watchdog to the heartbeat's URL once a minute. It reaches a user's routes only if they mention it."""
+    matchers = ['alertname="Watchdog"']
+    is_routed_by_user = "Watchdog" in json.dumps(own_routes, default=str)
+    if notifications.heartbeat_url:
+        timing = {"group_wait": "0s", "group_interval": "30s", "repeat_interval": "45s"}
+        return [{"matchers": matchers, "receiver": HEARTBEAT, **timing, "continue": is_routed_by_user}]
+    return [] if is_routed_by_user else [{"matchers": matchers, "receiver": NOBODY}]
+
+
+def _inhibit_rules() -> list[Config]:
+    return [
+        {
+            "source_matchers": [f'alertname="{INHIBITOR}"'],
+            "target_matchers": ['alertname="SteersmanMemberDown"'],
+            "equal": ["member"],
+        },
+        {
+            "source_matchers": ['alertname="SteersmanMemberDown"'],
+            "target_matchers": ['alertname="TargetDown"', 'job="apiserver"'],
+        },
+    ]
+
+
+def _parse_own(text: str) -> Config:
+    """Check what this module relies on. Alertmanager checks the rest when it starts."""
+    try:
+        config = yaml.safe_load(text)
+    except yaml.YAMLError as error:
+        mark = getattr(error, "problem_mark", None)  # the error's own text quotes the line, which may be a password
+        where = f" in line {mark.line + 1}" if mark else ""
+        raise NotificationError(f"the Alertmanager configuration is not valid YAML{where}") from None
+    if not isinstance(config, dict) or not isinstance(config.get("route"), dict):
+        raise NotificationError("the Alertmanager configuration needs the sections `route` and `receivers`")
+    if not _is_list_of_mappings(config["route"].get("routes") or []):
+        raise NotificationError("`route.routes` in the Alertmanager configuration must be a list of routes")
+    if not _is_list_of_mappings(config.get("inhibit_rules") or []):
+        raise NotificationError("`inhibit_rules` in the Alertmanager configuration must be a list of rules")
+    if not _is_list_of_mappings(config.get("receivers")) or not all("name" in entry for entry in config["receivers"]):
+        raise NotificationError("`receivers` in the Alertmanager configuration must be a list of named receivers")
+    names = [str(receiver["name"]) for receiver in config["receivers"]]
+    if any(name in (NOBODY, HEARTBEAT) or name.startswith(f"{PREFIX}test-") for name in names):
+        raise NotificationError(f"the receivers' names {NOBODY}, {HEARTBEAT} and {PREFIX}test-* are reserved")
+    if str(config["route"].get("receiver")) not in names:
+        raise NotificationError("`route.receiver` in the Alertmanager configuration must name one of its receivers")
+    if not any(_integrations(receiver) for receiver in config["receivers"]):
+        raise NotificationError("no receiver in the Alertmanager configuration has an entry such as `webhook_configs`")
+    return config
+
+
+def _integrations(receiver: Config) -> list[Integration]:
+    integrations = []
+    for key, configs in receiver.items():
+        if not str(key).endswith("_configs") or configs is None:
+            continue
+        if not _is_list_of_mappings(configs):
+            raise NotificationError(f"`{key}` of the receiver {receiver['name']} must be a list of settings")
+        integrations += [Integration(key.removesuffix("_configs"), config) for config in configs]
+    return integrations
+
+
+def _is_list_of_mappings(value: object) -> bool:
+    return isinstance(value, list) and all(isinstance(item, dict) for item in value)
