@@ -17,6 +17,9 @@ NAMESPACE: Final = "kube-system"
 NAME: Final = "autoscaler-prometheus"
 KEY: Final = "url"
 EXAMPLE: Final = "http://prometheus.monitoring.svc:9090"
+# A member that gets this request queries Prometheus. It answers 200 if that works, 503 with the reason if it does not,
+# and 404 if no Prometheus is connected.
+PROBE_PATH: Final = "/apis/custom.metrics.k8s.io/v1beta2/namespaces/kube-system/pods/*/up"
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 
 
