@@ -14,5 +14,4 @@ every change. All changes are made in the process's network namespace. `start` a
     await network.detach(pod.uid)
     await network.stop()                                              # leave_pods=True (default): pods keep their network
 
-`net.services.environment` gives a pod's environment variables for discovery (docker-link and SERVICE_HOST forms).
 """

@@ -20,7 +20,7 @@ Each of these imports only from the lines below it.
     volumes         volume plug-ins and CSI
     devices         device plug-ins
     plugins         the registration of CSI drivers and device plug-ins
-    podspec         a container's environment, limits and files in /etc
+    podspec         a container's limits and files in /etc
     envoy           the proxy for Ingresses, Gateways and the mesh
 
     runtime         containerd and images

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 API_OVER_IPV6: Final = "steersman.io/api-over-ipv6"
 DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
 FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
+KUBELET_RULES: Final = "steersman.io/kubelet-rules"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"
 OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
 
@@ -117,6 +118,13 @@ DEFAULTS: Final = {
         "true",
         "The pods of a strict Service refuse connections from outside the mesh even while their node's Envoy is down",
         "while a node's Envoy is down, the pods of strict Services accept connections from outside the mesh",
+    ),
+    "kubelet-rules": Default(
+        "0.6.0",
+        KUBELET_RULES,
+        "true",
+        "Nodes refuse and confine containers as the kubelet does",
+        "a container whose subPathExpr has an empty variable gets its whole volume",
     ),
     "volume-trash": Default(
         "0.4.0",

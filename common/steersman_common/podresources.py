@@ -150,6 +150,11 @@ def _raise_to(total: Amounts, minimum: Amounts) -> Amounts:
     return total
 
 
+def effective_request(container: Container, resource: str) -> Decimal:
+    """Return a container's request, which defaults to its limit."""
+    return quantity.parse(requests_of(container).get(resource, 0))
+
+
 def effective_limit(container: Container, resource: str) -> Decimal:
     """The limit of a resource; 0 when there is none."""
     return quantity.parse(limits_of(container).get(resource, 0))

@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from node.host.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
-from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
@@ -25,6 +24,7 @@ from steersman.clock import Clock, rfc3339
 from steersman.types.core import Pod, Volume
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_name
 

@@ -17,9 +17,9 @@ from node.host.isolation import InThread
 from node.metrics.claims import IDLE_FACTOR
 from node.metrics.exposition import Page, labels
 from node.metrics.host import Filesystem, filesystem
-from node.podspec.environment import ConfigError
 from node.volumes import trashfiles
 from steersman.clock import Clock
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.trash import TrashedVolume
 
 log = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ from typing import Final
 import grpc
 import grpc.aio
 
-from node.podspec.environment import ConfigError
+from steersman_common.kubelet.sources import ConfigError
 
 CHANNEL_OPTIONS: Final = (
     ("grpc.default_authority", "localhost"),  # servers in Go refuse a path as the authority

@@ -21,7 +21,7 @@ from node.host.isolation import InThread, Sleep
 from node.plugins import registration_pb2 as pb
 from node.plugins import registration_pb2_grpc
 from node.plugins.sockets import PluginError, open_channel, rpc_error_text
-from node.podspec.environment import ConfigError
+from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
 

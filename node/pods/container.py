@@ -34,7 +34,6 @@ from node.pods.instance import RunningInstance
 from node.pods.owners import Owner
 from node.pods.spec import container_spec as build_spec
 from node.pods.spec import image_volume_warning, key_of, options_for
-from node.podspec.environment import ConfigError, FileValues
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
@@ -42,8 +41,10 @@ from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
 from steersman_common.containeroptions import IMAGE_INSPECTED, NamespaceKind, valid_options_of
 from steersman_common.kubelet import backoff
+from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.events import Annotations
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
 
 log = logging.getLogger(__name__)

@@ -21,7 +21,7 @@ from node.pods.exits import ExitWatch
 from node.pods.hostports import HostPorts
 from node.pods.owners import Owners
 from node.pods.rejections import Rejections
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Runtime
 from node.runtime.oci import apparmor, selinux
 from node.state.assignments import Assignments
@@ -30,7 +30,7 @@ from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
 from steersman_common.kubelet.events import EventRecorder
-from steersman_common.newdefaults import is_on
+from steersman_common.newdefaults import KUBELET_RULES, is_on
 
 
 class Network(Protocol):
@@ -145,4 +145,5 @@ class PodHost:
             csi_drivers=self.assignments.objects["CSIDriver"],
             attachments=self.assignments.objects["VolumeAttachment"],
             node=self.node.name,
+            kubelet_rules=self.has_default(KUBELET_RULES),
         )

@@ -16,6 +16,7 @@ from node.pods.hooks import run_hook
 from node.pods.killing import ContainerKiller
 from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
+from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
 from steersman_common.cancellation import cancel_and_wait
 from steersman_common.kubelet import backoff
@@ -96,7 +97,7 @@ class RunningInstance:
                 local.started = True
         age = (self._host.clock.now() - self._container.started_at).total_seconds()
         age = max(0.0, age)  # the clock may have been set back
-        self._prober = Prober(spec, local, self._target, self._host, self, age)
+        self._prober = Prober(resolved_probes(self._host, spec), local, self._target, self._host, self, age)
         self._prober.start()
         self.changed()
 

@@ -9,7 +9,6 @@ from typing import Final
 from node.devices.injection import device_environment, with_devices
 from node.pods.host import PodHost
 from node.podspec import etcfiles
-from node.podspec.environment import NO_FILE_VALUES, ConfigError, FileValues, command_line, environment
 from node.podspec.resources import resources
 from node.runtime import interface as rt
 from steersman.types.core import (
@@ -23,8 +22,11 @@ from steersman.types.core import (
     SELinuxOptions,
 )
 from steersman_common.containeroptions import NO_OPTIONS, TUN_DEVICE, ContainerOptions, options_of
+from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues, command_line, environment
+from steersman_common.kubelet.probecommands import with_expanded_probes
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, OPEN_FILES, STRICT_COMPOSE
+from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, KUBELET_RULES, OPEN_FILES, STRICT_COMPOSE
 
 _TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
 
@@ -50,6 +52,11 @@ def options_for(pod: Pod, container: Container) -> ContainerOptions:
         return options_of(pod) if any(regular.name == container.name for regular in pod.spec.containers) else NO_OPTIONS
     except ValueError as error:
         raise ConfigError(str(error)) from None
+
+
+def resolved_probes(host: PodHost, container: Container) -> Container:
+    """Return a container with the commands that its probes run."""
+    return with_expanded_probes(container, kubelet_rules=host.has_default(KUBELET_RULES))
 
 
 def container_spec(

@@ -36,7 +36,6 @@ from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize
 from node.pods.startcount import StartCount
-from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
@@ -47,6 +46,7 @@ from steersman_common.containeroptions import valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.phase import has_finished, outcome
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status
 

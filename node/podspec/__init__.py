@@ -1,1 +1,1 @@
-"""Values derived from a pod's spec: environment variables, resource limits and the files in /etc."""
+"""Values derived from a pod's spec: resource limits, the files in /etc, and the objects that it refers to."""

@@ -8,13 +8,13 @@ from __future__ import annotations
 from decimal import Decimal
 
 from node.runtime.interface import Resources
-from steersman import quantity
 from steersman.types.core import Container, Pod
 from steersman_common.podresources import (
     BEST_EFFORT,
     GUARANTEED,
     as_integers,
     effective_limit,
+    effective_request,
     enforced_limits,
     limits_of,
     parsed,
@@ -24,11 +24,6 @@ from steersman_common.podresources import (
     sum_containers,
     total_requests,
 )
-
-
-def effective_request(container: Container, resource: str) -> Decimal:
-    """Return a container's request, which defaults to its limit."""
-    return quantity.parse(requests_of(container).get(resource, 0))
 
 
 def resources(pod: Pod, container: Container, node_memory: int) -> Resources:

@@ -11,19 +11,19 @@ from __future__ import annotations
 
 import base64
 import binascii
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.payload import TokenSpec, token_spec
 
-DEFAULT_LIFE_S: Final = 3600
 # Refresh a token after this fraction of its lifetime. The rest covers a control plane outage.
 REFRESH_SHARE: Final = 0.8
 REFRESH_AT_LATEST_S: Final = 24 * 3600.0
@@ -31,7 +31,6 @@ RETRY_S: Final = 10.0  # the delay before retrying a failed refresh
 SET_BACK_S: Final = 10.0  # less than the 30 s by which members accept a token before its time of issue
 
 RequestToken = Callable[[node_pb2.AccountTokenRequest], Awaitable[node_pb2.AccountTokenResponse]]  # raises TokenError
-TokenSpec = tuple[str, int]  # audience, seconds
 
 
 class TokenError(Exception):
@@ -66,11 +65,6 @@ def projected_tokens(pod: Pod) -> dict[TokenSpec, str]:
                     f"{volume.name}/{source['serviceAccountToken']['path']}"
                 )
     return paths
-
-
-def token_spec(source: Mapping[str, Any]) -> TokenSpec:
-    """Return the audience and lifetime of a `serviceAccountToken` source."""
-    return source.get("audience", ""), int(source.get("expirationSeconds") or DEFAULT_LIFE_S)
 
 
 def times(token: str) -> tuple[float, float]:

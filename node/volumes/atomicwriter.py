@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.volumes.interface import make_directory
-from node.volumes.payload import File, Payload
+from steersman_common.kubelet.payload import File, Payload
 
 DATA, DATA_NEW = "..data", "..data_tmp"
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from node.podspec.environment import ConfigError, Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
@@ -17,6 +17,7 @@ from steersman.types.core import Pod, Volume
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
 from steersman_common.intree import DRIVERS
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.references import claim_name, claim_names
 
 Plugins = Mapping[str, VolumePlugin]  # by source

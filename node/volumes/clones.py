@@ -20,12 +20,12 @@ from msgspec.structs import replace
 
 from node.host import mounts as kernel
 from node.host.commands import run
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, disks, freezing, provisioned, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import COPY_OF, RESERVED, SIZE, WATCHED, is_local
 from steersman_common.room import NoRoomError
 

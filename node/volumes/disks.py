@@ -16,10 +16,10 @@ import os
 from pathlib import Path
 from typing import Final
 
-from node.podspec.environment import ConfigError
 from node.volumes import seenmounts
 from steersman._files import write_atomically
 from steersman_common import mountpoints
+from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
 

@@ -13,12 +13,12 @@ from pathlib import Path
 
 from node.host import mounts
 from node.host.commands import run
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import deletion, provisioned, shared, staging, trashfiles
 from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, Format, PathUser
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import ADOPTED, LAYOUT
 from steersman_common.trash import TrashedVolume
 

@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Final
 
 from node.host.isolation import InThread, Sleep
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import claims, diskimage, disks, inventory, provisioned, shared
 from steersman.v1 import node_pb2
 from steersman_common import localvolumes as local
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node.podspec.environment import ConfigError
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import HostPathVolumeSource
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import is_local
 
 

@@ -30,11 +30,6 @@ def mounted(pod: Pod) -> frozenset[str]:
     return mounts | {device.name for container in containers for device in container.volume_devices}
 
 
-def group_of(pod: Pod) -> int | None:
-    """Return the group that a pod's volumes belong to (fsGroup)."""
-    return pod.spec.security_context.fs_group if pod.spec.security_context else None
-
-
 def make_directory(path: Path, below: Path) -> None:
     """Create a world-readable directory, and any missing parents under `below`."""
     if path != below and not path.is_dir():

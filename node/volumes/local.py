@@ -6,11 +6,11 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node.podspec.environment import ConfigError
 from node.volumes import disks, erasure, lineage, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import is_local
 
 

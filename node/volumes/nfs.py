@@ -9,9 +9,9 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from node.podspec.environment import ConfigError
 from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.podmounts import PodMounts
+from steersman_common.kubelet.sources import ConfigError
 
 HELPER: Final = "mount.nfs"
 

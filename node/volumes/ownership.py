@@ -7,8 +7,8 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
-from node.volumes.interface import group_of
 from steersman.types.core import Pod
+from steersman_common.kubelet.payload import group_of
 
 
 def give_to_pod(top: Path, pod: Pod) -> None:

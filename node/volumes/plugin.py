@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar
 
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from steersman.types.core import Pod
 

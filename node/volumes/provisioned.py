@@ -32,7 +32,6 @@ from typing import Any, Final
 import msgspec
 
 from node.host import mounts as kernel
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, growth, quota, shared, staging
 from node.volumes.interface import make_directory
@@ -43,6 +42,7 @@ from steersman import quantity
 from steersman._files import sync_directory, write_atomically
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import (
     ACTUAL_CAPACITY,
     ADOPTED,

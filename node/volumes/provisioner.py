@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Final
 
 from node.host.isolation import InThread, Sleep
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import clones, erasure, freezing, pathusers, staging
 from node.volumes.provisioned import RETRY_S, path_of, to_delete
 from node.volumes.room import Room
 from steersman.types.core import Pod
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import is_local, name_on_node
 from steersman_common.room import NoRoomError, Space
 

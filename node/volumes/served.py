@@ -12,11 +12,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from node.podspec.environment import ConfigError, Surroundings
+from node.podspec.surroundings import Surroundings
 from node.volumes import claims, kubeletpaths
 from node.volumes.kubeletpaths import KubeletPaths
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod, Volume
+from steersman_common.kubelet.sources import ConfigError
 
 
 @dataclass(frozen=True, slots=True)

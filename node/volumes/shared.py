@@ -11,11 +11,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.staging import image_at
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of
 from steersman_common.volumebuilder import shared_image_message
 

@@ -12,10 +12,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from node.podspec.environment import ConfigError
 from node.volumes import deletion, disks
 from node.volumes.locks import KeyedLocks
 from steersman._files import write_atomically
+from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import Final
 
 from node.host.isolation import InThread, Sleep
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, erasure, pathusers, provisioned, replaced, staging, trashfiles, trashshares
 from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
@@ -32,6 +31,7 @@ from steersman_common import localvolumes as local
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, PathUser
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)

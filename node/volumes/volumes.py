@@ -20,18 +20,20 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.host import mounts as kernel
-from node.podspec.environment import ConfigError, Surroundings, sub_path
+from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Device, Mount
 from node.volumes import claims, handmade, hostpath, kubeletpaths
 from node.volumes.atomicwriter import DATA, write_payload
-from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, group_of, make_directory
-from node.volumes.payload import payload
+from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.subpath import bind_mount, opened
 from steersman import quantity
 from steersman.types.core import Container, Pod, Volume
+from steersman_common.kubelet.environment import sub_path
+from steersman_common.kubelet.payload import group_of, payload
+from steersman_common.kubelet.sources import ConfigError
 
 VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes and its subPath mounts
 # Beside the pods' directories:

@@ -19,7 +19,6 @@ from control.controllers.framework.ownerreferences import add_finalizer, remove_
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
 from control.controllers.storage.provisioning import awaits_shared_storage, claim_reference, is_copied, provision
 from control.controllers.storage.volumeview import View
-from control.scheduler.nodeselector import selects
 from control.scheduler.volumes import OLD_CLASS, class_of, incompatible, other_class, requested_size, size, unfit
 from steersman import quantity
 from steersman._reconciliation.events import reference
@@ -40,6 +39,7 @@ from steersman_common.localvolumes import (
     is_local,
     node_of,
 )
+from steersman_common.nodeselector import selects
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the controller chose the volume

@@ -15,12 +15,12 @@ import msgspec
 
 from control.controllers.workloads.pods import pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
-from control.scheduler.nodeselector import selects
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE, tolerates
 from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
+from steersman_common.nodeselector import selects
 
 # An annotation of the DaemonSet. Its pods have the same number in a label.
 GENERATION: Final = "deprecated.daemonset.template.generation"

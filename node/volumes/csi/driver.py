@@ -12,9 +12,9 @@ from typing import Any, Final
 import grpc
 
 from node.plugins.sockets import CHANNEL_OPTIONS, rpc_error_text
-from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc
+from steersman_common.kubelet.sources import ConfigError
 
 OPERATION_TIMEOUT_S: Final = 120.0  # as in the kubelet: a driver may have to format a disk
 QUERY_TIMEOUT_S: Final = 10.0

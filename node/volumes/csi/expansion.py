@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from grpc import StatusCode
 
-from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
 from node.volumes.csi.access import AgentAccess
@@ -24,6 +23,7 @@ from node.volumes.csi.request import PublishRequest
 from node.volumes.plugin import VolumeUse
 from steersman import quantity
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.kubelet.sources import ConfigError
 
 NOT_REQUIRED: Final = "volume.kubernetes.io/node-expansion-not-required"  # the resizer's annotation of a claim
 INFEASIBLE: Final = (StatusCode.INVALID_ARGUMENT, StatusCode.OUT_OF_RANGE, StatusCode.NOT_FOUND)

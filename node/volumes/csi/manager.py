@@ -19,7 +19,6 @@ import msgspec
 
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
-from node.podspec.environment import ConfigError
 from node.state import tokens
 from node.volumes.csi.driver import Driver, DriverError, Drivers, with_current_limit
 from node.volumes.csi.plugin import CSIPlugin
@@ -32,6 +31,7 @@ from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

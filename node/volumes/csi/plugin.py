@@ -19,7 +19,6 @@ import grpc
 import msgspec
 
 from node.host import mounts
-from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
 from node.volumes.csi.access import AgentAccess
@@ -33,6 +32,7 @@ from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin,
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver
 from steersman_common.csivolumes import DETACHING
+from steersman_common.kubelet.sources import ConfigError
 
 TOKEN_S: Final = 3600  # the token lifetime if a driver's request sets no expirationSeconds
 RESOURCE_EXHAUSTED: Final = grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]

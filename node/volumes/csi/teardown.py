@@ -14,12 +14,12 @@ from pathlib import Path
 
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
-from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Drivers
 from node.volumes.csi.records import Records, VolumeKey, VolumeRecord
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 
 log = logging.getLogger(__name__)
 

@@ -19,11 +19,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
 from node.volumes.room import Allowance, Room
 from node.volumes.usage import tree_size
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.room import NoRoomError
 
 # The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.

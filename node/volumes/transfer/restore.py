@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from node.host import mounts as kernel
 from node.host.commands import run
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
@@ -24,6 +23,7 @@ from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
 from steersman_common.room import NoRoomError
 from steersman_common.volumearchives import BLOCK_FILE

@@ -18,7 +18,6 @@ from typing import Any, Final, Protocol, TypeVar
 import msgspec
 
 from node.host.isolation import in_thread
-from node.podspec.environment import ConfigError
 from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
@@ -31,6 +30,7 @@ from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.gate.erasing import Overwrite, PathUser
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.lineage import Lineage
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_names

@@ -18,7 +18,7 @@ import pytest
 from node.host import mounts
 from node.host.isolation import in_thread
 from node.plugins.watcher import PluginWatcher
-from node.podspec.environment import ConfigError, Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
 from node.volumes.csi.plugin import CSIPlugin
@@ -32,6 +32,7 @@ from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 from steersman_common.cancellation import cancel_all
 from steersman_common.csivolumes import attachment_name
+from steersman_common.kubelet.sources import ConfigError
 from tests.support.csi_driver import EVERYTHING, Driver, Trouble
 from tests.support.patience import PATIENCE_S, until
 

@@ -13,12 +13,13 @@ from typing import TextIO
 import pytest
 
 from node.host.commands import run
-from node.podspec.environment import ConfigError, Surroundings
+from node.podspec.surroundings import Surroundings
 from node.volumes import deletion, diskimage, health, inventory, provisioned, shared
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 from steersman_common import localvolumes as local
+from steersman_common.kubelet.sources import ConfigError
 from tests.integration.volumes.conftest import MIB, Disk, fill, free, small_disk
 from tests.support.patience import wait_until
 

@@ -10,7 +10,7 @@ import pytest
 
 from node.host import mounts
 from node.pods import podlogs
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.kubeletpaths import KUBELET_STATE
 from node.volumes.volumes import Volumes

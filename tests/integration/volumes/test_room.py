@@ -18,13 +18,13 @@ import pytest
 
 from node.host.commands import run
 from node.host.isolation import in_thread
-from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, clones, copies, deletion, health, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.transfer.streams import VolumeStreams
 from steersman_common import localvolumes as local
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.room import NoRoomError, disk_id
 from steersman_common.volumearchives import BLOCK_FILE
 from tests.integration.volumes.conftest import MIB, Disk, free

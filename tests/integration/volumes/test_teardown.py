@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from node.host import mounts
-from node.podspec.environment import ConfigError
 from node.volumes import diskimage
 from node.volumes.volumes import Volumes
+from steersman_common.kubelet.sources import ConfigError
 
 
 @pytest.mark.parametrize("data_dir", ["state", "link"])

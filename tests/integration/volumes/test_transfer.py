@@ -19,12 +19,12 @@ import pytest
 from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, diskimage, freezer, freezing, inventory, replaced, shared, staging
 from node.volumes.transfer import export
 from steersman.types import Node, Pod
 from steersman_cli.volumes.recovery import affinity
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import LAYOUT
 from steersman_common.volumelisting import compare
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost

@@ -10,10 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from node.host import mounts
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure, handmade, health, pathusers, provisioned, staging, trashfiles
 from steersman.types import Pod
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host

@@ -19,7 +19,7 @@ import msgspec
 from control.sessions.feed import Feeds
 from control.sessions.reports import StatusWriter
 from node.controlplane.reporter import Reporter
-from node.podspec.environment import ConfigError, Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.assignments import Assignments
 from node.volumes.csi.manager import CSIManager
 from node.volumes.interface import AttachLimitExceeded, VolumeError
@@ -28,6 +28,7 @@ from steersman import AsyncClient
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman_common.cancellation import cancel_all
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.notfound import or_none
 from tests.sim.csi.driver import NAME, Killed, NodePlugin, Storage
 

@@ -17,7 +17,7 @@ import msgspec
 
 from net.view import NetworkView, PolicyView
 from node.agent.agent import Agent
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.runtime.interface import RuntimeFailure
 from node.settings.agent import AgentConfig
 from steersman.clock import SeededEntropy, SystemClock

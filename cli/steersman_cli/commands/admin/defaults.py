@@ -207,6 +207,10 @@ async def _forecast_strict_mesh(client: AsyncClient) -> list[str]:
     return effects
 
 
+async def _forecast_kubelet_rules(_client: AsyncClient) -> list[str]:
+    return ["Each container gets the rules when it next starts."]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -221,6 +225,7 @@ FORECASTS: Final = {
     "proxy-health-check": _forecast_proxy_health,
     "strict-compose": _forecast_compose,
     "strict-mesh-fails-closed": _forecast_strict_mesh,
+    "kubelet-rules": _forecast_kubelet_rules,
     "volume-trash": _forecast_trash,
 }
 

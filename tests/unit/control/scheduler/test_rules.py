@@ -8,7 +8,6 @@ from control.scheduler import filters, preempt
 from control.scheduler import nodes as node_table
 from control.scheduler.decide import FilterCache, Profile, passing, place
 from control.scheduler.explain import explain
-from control.scheduler.nodeselector import selects
 from control.scheduler.plugin import ClusterEvent
 from control.scheduler.pod import PodSelection
 from control.scheduler.queue import SchedulingQueue
@@ -16,6 +15,7 @@ from control.scheduler.taints import eviction_time
 from steersman.clock import ManualClock
 from steersman.selectors import parse
 from steersman.types.core import NodeSelector, Taint, Toleration
+from steersman_common.nodeselector import selects
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod as pod
 

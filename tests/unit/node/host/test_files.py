@@ -14,14 +14,15 @@ from click.testing import CliRunner
 from net.dns.resolvconf import parse_resolv_conf
 from node.main import run
 from node.pods.checkpoint import Checkpoint, LeaseRecord
-from node.podspec.environment import ConfigError, Surroundings
 from node.podspec.etcfiles import host_network_hosts, hostname, hosts, kernel_name, resolv_conf
+from node.podspec.surroundings import Surroundings
 from node.volumes.atomicwriter import write_payload
 from node.volumes.interface import VolumeError
-from node.volumes.payload import File, payload
 from node.volumes.subpath import opened
 from node.volumes.volumes import Volumes
 from steersman.types import ConfigMap, Pod, Secret
+from steersman_common.kubelet.payload import File, payload
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated
 
 HOST = parse_resolv_conf("# a comment\nsearch example.org\nnameserver 192.0.2.1\noptions ndots:2 rotate\n")

@@ -9,7 +9,6 @@ from unittest.mock import Mock
 import pytest
 
 from node.metrics.claims import ClaimUsage
-from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.plugin import VolumeUsage
@@ -18,6 +17,7 @@ from steersman.clock import ManualClock
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
 from tests.unit.node.conftest import ManualTime, at_once
 

@@ -11,12 +11,12 @@ import msgspec
 import pytest
 
 from node.host import mounts
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.state.tokens import ServiceAccountTokens, TokenError, times
-from node.volumes.payload import payload
 from steersman._wallclock import CHECK_S
 from steersman.types import Pod
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.payload import payload
 from tests.support.hostclock import HostClock
 
 SOURCE = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}

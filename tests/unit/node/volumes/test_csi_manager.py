@@ -11,7 +11,6 @@ import msgspec
 import pytest
 
 from node.host.isolation import in_thread
-from node.podspec.environment import ConfigError
 from node.state.tokens import TokenError
 from node.volumes.csi import manager as csi_manager
 from node.volumes.csi.manager import CSIManager
@@ -20,6 +19,7 @@ from node.volumes.plugin import NotReadyYetError
 from steersman.clock import ManualClock
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.sources import ConfigError
 from tests.support.patience import until
 
 

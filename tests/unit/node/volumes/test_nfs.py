@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import nfs, podmounts
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
+from steersman_common.kubelet.sources import ConfigError
 
 
 @pytest.mark.parametrize(

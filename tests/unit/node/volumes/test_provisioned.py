@@ -9,7 +9,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, erasure, provisioned, quota
 from node.volumes.hostpath import HostPathPlugin
@@ -17,6 +16,7 @@ from node.volumes.plugin import VolumeUse
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.room import Room
 from steersman.clock import ManualClock
+from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
 
 

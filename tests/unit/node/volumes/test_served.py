@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.podspec.environment import Surroundings
+from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Device
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import hostpath

@@ -6,11 +6,8 @@ import base64
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import Any
+from typing import Any, Final
 
-from node.podspec.environment import ConfigError, Surroundings, field_value, resource_value
-from node.state.tokens import token_spec
-from node.volumes.interface import group_of
 from steersman.types.core import (
     ConfigMapVolumeSource,
     DownwardAPIVolumeSource,
@@ -19,6 +16,12 @@ from steersman.types.core import (
     SecretVolumeSource,
     Volume,
 )
+from steersman_common.kubelet.environment import field_value, resource_value
+from steersman_common.kubelet.sources import ConfigError, Sources
+
+TOKEN_LIFE_S: Final = 3600
+
+TokenSpec = tuple[str, int]  # audience, seconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +32,16 @@ class File:
 
 
 Payload = dict[str, File]  # relative path -> file
+
+
+def group_of(pod: Pod) -> int | None:
+    """Return the group that a pod's volumes belong to (fsGroup)."""
+    return pod.spec.security_context.fs_group if pod.spec.security_context else None
+
+
+def token_spec(source: Mapping[str, Any]) -> TokenSpec:
+    """Return the audience and lifetime of a `serviceAccountToken` source."""
+    return source.get("audience", ""), int(source.get("expirationSeconds") or TOKEN_LIFE_S)
 
 
 def _selected(
@@ -45,8 +58,8 @@ def _selected(
     return files
 
 
-def _config_map(pod: Pod, source: ConfigMapVolumeSource, surroundings: Surroundings) -> Payload:
-    config_map = surroundings.config_maps.get(f"{pod.namespace}/{source.name}")
+def _config_map(pod: Pod, source: ConfigMapVolumeSource, sources: Sources) -> Payload:
+    config_map = sources.config_maps.get(f"{pod.namespace}/{source.name}")
     if config_map is None:
         if source.optional:
             return {}
@@ -56,8 +69,8 @@ def _config_map(pod: Pod, source: ConfigMapVolumeSource, surroundings: Surroundi
     return _selected(data, source.items, source.default_mode, kind="configmap", optional=source.optional)
 
 
-def _secret(pod: Pod, source: SecretVolumeSource, surroundings: Surroundings) -> Payload:
-    secret = surroundings.secrets.get(f"{pod.namespace}/{source.secret_name}")
+def _secret(pod: Pod, source: SecretVolumeSource, sources: Sources) -> Payload:
+    secret = sources.secrets.get(f"{pod.namespace}/{source.secret_name}")
     if secret is None:
         if source.optional:
             return {}
@@ -66,47 +79,49 @@ def _secret(pod: Pod, source: SecretVolumeSource, surroundings: Surroundings) ->
     return _selected(data, source.items, source.default_mode, kind="secret", optional=source.optional)
 
 
-def _downward(pod: Pod, source: DownwardAPIVolumeSource, surroundings: Surroundings) -> Payload:
+def _downward(pod: Pod, source: DownwardAPIVolumeSource, sources: Sources) -> Payload:
     files: Payload = {}
     for item in source.items:
         if item.field_ref is not None:
-            text = field_value(pod, item.field_ref.field_path, surroundings)
+            text = field_value(pod, item.field_ref.field_path, sources)
         elif item.resource_field_ref is not None:
-            text = resource_value(pod, pod.spec.containers[0], item.resource_field_ref, surroundings.allocatable)
+            text = resource_value(pod, pod.spec.containers[0], item.resource_field_ref, sources.allocatable)
         else:
             raise ConfigError(f"downwardAPI file {item.path} has neither fieldRef nor resourceFieldRef")
         files[item.path] = File(text.encode(), item.mode if item.mode is not None else source.default_mode)
     return files
 
 
-def _projected(pod: Pod, source: dict[str, Any], surroundings: Surroundings) -> Payload:
+def _projected(pod: Pod, source: dict[str, Any], sources: Sources) -> Payload:
     mode = source.get("defaultMode", 0o644)
     files: Payload = {}
     for part in source.get("sources") or ():
         if "configMap" in part:
             files |= _config_map(
-                pod, ConfigMapVolumeSource.from_dict({"defaultMode": mode, **part["configMap"]}), surroundings
+                pod, ConfigMapVolumeSource.from_dict({"defaultMode": mode, **part["configMap"]}), sources
             )
         elif "secret" in part:
             secret_source = {**part["secret"], "secretName": part["secret"].get("name", "")}
-            files |= _secret(pod, SecretVolumeSource.from_dict({"defaultMode": mode, **secret_source}), surroundings)
+            files |= _secret(pod, SecretVolumeSource.from_dict({"defaultMode": mode, **secret_source}), sources)
         elif "downwardAPI" in part:
             files |= _downward(
-                pod, DownwardAPIVolumeSource.from_dict({"defaultMode": mode, **part["downwardAPI"]}), surroundings
+                pod, DownwardAPIVolumeSource.from_dict({"defaultMode": mode, **part["downwardAPI"]}), sources
             )
         elif "serviceAccountToken" in part:
-            files |= _token(pod, part["serviceAccountToken"], mode, surroundings)
+            files |= _token(pod, part["serviceAccountToken"], mode, sources)
         elif part:  # like the kubelet, ignore an empty source
             raise ConfigError(f"projected source {next(iter(part))} is not supported by this agent")
     return files
 
 
-def _token(pod: Pod, source: dict[str, Any], mode: int, surroundings: Surroundings) -> Payload:
-    token = surroundings.tokens.get(token_spec(source))
+def _token(pod: Pod, source: dict[str, Any], mode: int, sources: Sources) -> Payload:
+    if sources.tokens is None:
+        return {}
+    token = sources.tokens.get(token_spec(source))
     if token is None:
         raise ConfigError("failed to fetch token: no token has been issued yet")
     user = _user(pod)
-    # As in the kubelet, the token is private if the pod specifies a user or an fsGroup. `atomicwriter` gives the
+    # As in the kubelet, the token is private if the pod specifies a user or an fsGroup. The agent gives the
     # fsGroup read access.
     return {source["path"]: File(token.encode(), mode if user is None and group_of(pod) is None else 0o600, user)}
 
@@ -123,7 +138,7 @@ def _user(pod: Pod) -> int | None:
     return users.pop() if len(users) == 1 else None
 
 
-def payload(pod: Pod, volume: Volume, surroundings: Surroundings) -> Payload | None:
+def payload(pod: Pod, volume: Volume, sources: Sources) -> Payload | None:
     """Return the files of a volume whose content comes from the API; None for other volumes.
 
     Raises:
@@ -131,13 +146,13 @@ def payload(pod: Pod, volume: Volume, surroundings: Surroundings) -> Payload | N
     """
     files: Payload | None = None
     if volume.config_map is not None:
-        files = _config_map(pod, volume.config_map, surroundings)
+        files = _config_map(pod, volume.config_map, sources)
     elif volume.secret is not None:
-        files = _secret(pod, volume.secret, surroundings)
+        files = _secret(pod, volume.secret, sources)
     elif volume.downward_api is not None:
-        files = _downward(pod, volume.downward_api, surroundings)
+        files = _downward(pod, volume.downward_api, sources)
     elif volume.projected is not None:
-        files = _projected(pod, volume.projected, surroundings)
+        files = _projected(pod, volume.projected, sources)
     for path in files or ():
         for parent in PurePosixPath(path).parents:
             if str(parent) in (files or ()):

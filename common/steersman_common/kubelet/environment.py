@@ -10,12 +10,8 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from decimal import ROUND_CEILING
 
-from net.services.environment import service_environment
-from node.podspec.resources import effective_request
-from node.state.persistentvolumes import PersistentVolume
 from steersman import quantity
 from steersman.types.core import (
     ConfigMap,
@@ -25,11 +21,11 @@ from steersman.types.core import (
     Pod,
     ResourceFieldSelector,
     Secret,
-    Service,
     VolumeMount,
 )
-from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
-from steersman_common.podresources import effective_limit
+from steersman_common.kubelet.servicevariables import service_environment
+from steersman_common.kubelet.sources import ConfigError, Sources
+from steersman_common.podresources import effective_limit, effective_request
 
 MAX_SIZE = 6 << 20  # characters of the variables, or of the arguments: Linux starts no program with more
 _REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)(\))?)")
@@ -40,34 +36,7 @@ FileValues = Mapping[FileKeySelector, str]  # the values of a container's fileKe
 NO_FILE_VALUES: FileValues = {}
 
 
-class ConfigError(Exception):
-    """A container cannot be configured until somebody fixes the objects it names (CreateContainerConfigError)."""
-
-
-@dataclass(frozen=True, slots=True)
-class Surroundings:
-    """The objects and values that a pod's containers can refer to. Objects are keyed by "namespace/name"."""
-
-    config_maps: Mapping[str, ConfigMap] = field(default_factory=dict)
-    secrets: Mapping[str, Secret] = field(default_factory=dict)
-    services: Mapping[str, Service] = field(default_factory=dict)
-    claims: Mapping[str, PersistentVolumeClaim] = field(default_factory=dict)
-    persistent_volumes: Mapping[str, PersistentVolume] = field(default_factory=dict)
-    allocatable: Mapping[str, str] = field(default_factory=dict)
-    pod_ip: str = ""
-    host_ip: str = ""
-    second_pod_ip: str = ""  # IPv6, in a dual-stack cluster
-    second_host_ip: str = ""
-    # The pod's tokens, by audience and lifetime in seconds.
-    tokens: Mapping[tuple[str, int], str] = field(default_factory=dict)
-    csi_drivers: Mapping[str, CSIDriver] = field(default_factory=dict)
-    attachments: Mapping[str, VolumeAttachment] = field(default_factory=dict)
-    node: str = ""  # this node's name
-    resumed: bool = False  # an earlier agent has set up the pod's volumes, and its containers may be running
-    is_running: bool = False  # it has claims, and one of its containers runs, unlike after a reboot
-
-
-class _Budget:
+class Budget:
     """Stops the work before it exhausts the agent's memory. Each variable can double the size of the previous one."""
 
     def __init__(self) -> None:
@@ -82,13 +51,13 @@ class _Budget:
         return text
 
 
-def expand(text: str, variables: Mapping[str, str], budget: _Budget | None = None) -> str:
-    """Replace `$(NAME)` references. Raises ConfigError if the result is too large."""
-    spend = (budget or _Budget()).spend
+def expand(text: str, variables: Mapping[str, str], budget: Budget | None = None, *, escapes: bool = True) -> str:
+    """Replace `$(NAME)` references and, with `escapes`, `$$`. Raises ConfigError if the result is too large."""
+    spend = (budget or Budget()).spend
 
     def replacement(match: re.Match[str]) -> str:
         if not match[2]:  # an escape, or the rest of the text after an unclosed "$("
-            return match.group().replace("$$", "$")
+            return match.group().replace("$$", "$") if escapes else match.group()
         return spend(variables.get(match.group(1), match.group()))
 
     return _REFERENCE.sub(replacement, text)
@@ -113,7 +82,7 @@ def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     return path
 
 
-def field_value(pod: Pod, path: str, surroundings: Surroundings) -> str:
+def field_value(pod: Pod, path: str, sources: Sources) -> str:
     """Return the value of a `fieldRef`.
 
     Raises:
@@ -139,13 +108,13 @@ def field_value(pod: Pod, path: str, surroundings: Surroundings) -> str:
         case "spec.serviceAccountName":
             return pod.spec.service_account_name
         case "status.hostIP":
-            return surroundings.host_ip
+            return sources.host_ip
         case "status.hostIPs":
-            return ",".join(filter(None, (surroundings.host_ip, surroundings.second_host_ip)))
+            return ",".join(filter(None, (sources.host_ip, sources.second_host_ip)))
         case "status.podIP":
-            return surroundings.pod_ip
+            return sources.pod_ip
         case "status.podIPs":
-            return ",".join(filter(None, (surroundings.pod_ip, surroundings.second_pod_ip)))
+            return ",".join(filter(None, (sources.pod_ip, sources.second_pod_ip)))
     raise ConfigError(f"unsupported fieldPath: {path}")
 
 
@@ -213,43 +182,43 @@ def _text(secret: Secret, key: str) -> str:
 
 
 def _value_from(
-    pod: Pod, container: Container, source: EnvVarSource, surroundings: Surroundings, file_values: FileValues
+    pod: Pod, container: Container, source: EnvVarSource, sources: Sources, file_values: FileValues
 ) -> str | None:
     if source.file_key_ref is not None:
         return file_values.get(source.file_key_ref)
     if source.field_ref is not None:
-        return field_value(pod, source.field_ref.field_path, surroundings)
+        return field_value(pod, source.field_ref.field_path, sources)
     if source.resource_field_ref is not None:
-        return resource_value(pod, container, source.resource_field_ref, surroundings.allocatable)
+        return resource_value(pod, container, source.resource_field_ref, sources.allocatable)
     if source.config_map_key_ref is not None:
         ref = source.config_map_key_ref
-        return _key_of(surroundings.config_maps, "ConfigMap", pod.namespace, ref.name, ref.key, optional=ref.optional)
+        return _key_of(sources.config_maps, "ConfigMap", pod.namespace, ref.name, ref.key, optional=ref.optional)
     if source.secret_key_ref is not None:
         ref = source.secret_key_ref
-        return _key_of(surroundings.secrets, "Secret", pod.namespace, ref.name, ref.key, optional=ref.optional)
+        return _key_of(sources.secrets, "Secret", pod.namespace, ref.name, ref.key, optional=ref.optional)
     return ""
 
 
 def environment(
-    pod: Pod, container: Container, surroundings: Surroundings, file_values: FileValues = NO_FILE_VALUES
+    pod: Pod, container: Container, sources: Sources, file_values: FileValues = NO_FILE_VALUES
 ) -> dict[str, str]:
     """Return all environment variables of a container.
 
     Raises:
         ConfigError: a required ConfigMap, Secret, key or field is missing.
     """
-    variables = service_environment(surroundings.services.values(), pod.namespace, links=pod.spec.enable_service_links)
-    budget = _Budget()
+    variables = service_environment(sources.services.values(), pod.namespace, links=pod.spec.enable_service_links)
+    budget = Budget()
     for source in container.env_from:
         data: Mapping[str, str] = {}
         if source.config_map_ref is not None:
-            config_map = surroundings.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
+            config_map = sources.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
             if config_map is not None:
                 data = config_map.data
             elif not source.config_map_ref.optional:
                 raise ConfigError(f'configmap "{source.config_map_ref.name}" not found')
         elif source.secret_ref is not None:
-            secret = surroundings.secrets.get(f"{pod.namespace}/{source.secret_ref.name}")
+            secret = sources.secrets.get(f"{pod.namespace}/{source.secret_ref.name}")
             if secret is not None:
                 data = {key: _text(secret, key) for key in secret.data}
             elif not source.secret_ref.optional:
@@ -263,7 +232,7 @@ def environment(
         if variable.value_from is None:
             variables[variable.name] = expand(variable.value, variables, budget)
         else:
-            value = _value_from(pod, container, variable.value_from, surroundings, file_values)
+            value = _value_from(pod, container, variable.value_from, sources, file_values)
             if value is not None:
                 variables[variable.name] = budget.spend(value)
     for name, value in variables.items():
@@ -274,7 +243,7 @@ def environment(
 
 def command_line(container: Container, variables: Mapping[str, str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return `command` and `args` with references expanded. An empty result means the image's default."""
-    budget = _Budget()
+    budget = Budget()
     return (
         tuple(expand(part, variables, budget) for part in container.command),
         tuple(expand(part, variables, budget) for part in container.args),

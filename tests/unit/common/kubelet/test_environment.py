@@ -7,12 +7,14 @@ from typing import Any
 
 import pytest
 
-from node.podspec.environment import ConfigError, Surroundings, command_line, environment, expand, sub_path
 from steersman.types import ConfigMap, Pod, Secret, Service
 from steersman.types.core import VolumeMount
+from steersman_common.kubelet.environment import command_line, environment, expand, sub_path
+from steersman_common.kubelet.sources import ConfigError, Sources
+from tests.support.objects import stored_pod
 
 
-def around(**objects: Any) -> Surroundings:
+def around(**objects: Any) -> Sources:
     conf = ConfigMap.from_dict(
         {"metadata": {"name": "conf", "namespace": "default"}, "data": {"a": "1", "bad=key": "x"}}
     )
@@ -24,7 +26,7 @@ def around(**objects: Any) -> Surroundings:
             "spec": {"clusterIP": "10.96.0.11", "ports": [{"port": 6379, "name": "db"}]},
         }
     )
-    return Surroundings(
+    return Sources(
         config_maps={conf.key: conf},
         secrets={secret.key: secret},
         services={service.key: service},
@@ -74,7 +76,7 @@ def test_a_sub_path_may_name_variables_and_stays_in_its_volume(expression: str, 
         assert sub_path(mount, known) == path
 
 
-def test_later_sources_win_and_see_earlier_ones(pod: Any) -> None:
+def test_later_sources_win_and_see_earlier_ones() -> None:
     env = [
         {"name": "A", "value": "$(X_a)!"},
         {"name": "WHERE", "value": "$(REDIS_MASTER_SERVICE_HOST):$(REDIS_MASTER_SERVICE_PORT)"},
@@ -87,7 +89,7 @@ def test_later_sources_win_and_see_earlier_ones(pod: Any) -> None:
     ]
     source = [{"prefix": "X_", "configMapRef": {"name": "conf"}}]
     container = {"name": "c", "image": "i", "env": env, "envFrom": source, "resources": {"requests": {"cpu": "250m"}}}
-    found = resolve(pod(containers=[container], metadata={"labels": {"tier": "back"}}))
+    found = resolve(stored_pod("web", node="node-1", containers=[container], metadata={"labels": {"tier": "back"}}))
     assert found["A"] == "1!"
     assert found["WHERE"] == "10.96.0.11:6379"
     assert found["IP"] == "10.244.1.5"
@@ -108,12 +110,14 @@ def test_later_sources_win_and_see_earlier_ones(pod: Any) -> None:
         ({"fieldRef": {"fieldPath": "spec.nope"}}, "unsupported fieldPath: spec.nope"),
     ],
 )
-def test_what_is_missing_is_named(pod: Any, entry: dict[str, Any], words: str) -> None:
+def test_what_is_missing_is_named(entry: dict[str, Any], words: str) -> None:
     with pytest.raises(ConfigError, match=words):
-        resolve(pod(containers=[{"name": "c", "env": [{"name": "X", "valueFrom": entry}]}]))
+        resolve(
+            stored_pod("web", node="node-1", containers=[{"name": "c", "env": [{"name": "X", "valueFrom": entry}]}])
+        )
 
 
-def test_without_service_links_only_the_api_is_announced(pod: Any) -> None:
+def test_without_service_links_only_the_api_is_announced() -> None:
     api = Service.from_dict(
         {
             "metadata": {"name": "kubernetes", "namespace": "default"},
@@ -121,14 +125,16 @@ def test_without_service_links_only_the_api_is_announced(pod: Any) -> None:
         }
     )
     surroundings = replace(around(), services={**around().services, api.key: api})
-    unlinked = Pod.from_dict(pod(enableServiceLinks=False))
+    unlinked = Pod.from_dict(stored_pod("web", node="node-1", enableServiceLinks=False))
     variables = environment(unlinked, unlinked.spec.containers[0], surroundings)
     assert variables["KUBERNETES_SERVICE_HOST"] == "10.96.0.1"
     assert not any(name.startswith("REDIS") for name in variables)
 
 
-def test_command_and_args_see_the_variables(pod: Any) -> None:
-    found = Pod.from_dict(pod(containers=[{"name": "c", "command": ["run", "$(A)"], "args": ["$(B)"]}]))
+def test_command_and_args_see_the_variables() -> None:
+    found = Pod.from_dict(
+        stored_pod("web", node="node-1", containers=[{"name": "c", "command": ["run", "$(A)"], "args": ["$(B)"]}])
+    )
     assert command_line(found.spec.containers[0], {"A": "x"}) == (("run", "x"), ("$(B)",))
 
 
@@ -155,8 +161,10 @@ def test_references_cannot_exhaust_the_memory(doublings: int, args: list[str]) -
     ],
 )
 def test_a_missing_limit_is_the_pods_limit_and_else_the_nodes(
-    pod: Any, container_limits: Any, pod_limits: Any, expected: int
+    container_limits: Any, pod_limits: Any, expected: int
 ) -> None:
     variable = {"name": "LIMIT", "valueFrom": {"resourceFieldRef": {"resource": "limits.memory"}}}
     container = {"name": "main", "env": [variable], "resources": {"limits": container_limits}}
-    assert resolve(pod(containers=[container], resources={"limits": pod_limits}))["LIMIT"] == str(expected)
+    assert resolve(stored_pod("web", node="node-1", containers=[container], resources={"limits": pod_limits}))[
+        "LIMIT"
+    ] == str(expected)

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from net.services.environment import service_environment
 from steersman.types import Service
+from steersman_common.kubelet.servicevariables import service_environment
 
 
 def make(name, namespace="default", cluster_ip="10.96.0.7", ports=({"port": 6379},)):
