@@ -1,6 +1,6 @@
 """Reads custom and external metrics from metrics adapters that are registered with an APIService.
 
-A registered adapter takes precedence over the queries of `--autoscaler-metrics`, so API clients see the same values as
+A registered adapter takes precedence over Prometheus, so API clients see the same values as
 the autoscaler. If the adapter is down or does not know a metric, the metric is unavailable. Source: k8s.io/metrics.
 """
 

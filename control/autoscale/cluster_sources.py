@@ -5,18 +5,14 @@ custom and external metrics.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final
 
 from control.autoscale.adapters import Adapters
 from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.prometheus import Prometheus
+from control.autoscale.prometheus.source import NOT_CONNECTED, Prometheus
 from control.autoscale.replicas import Sample, UnusableMetricError
+from control.autoscale.steps import Step, StepError
 from steersman.selectors import Selector
 from steersman.types.autoscaling import CrossVersionObjectReference
-
-NOT_CONFIGURED: Final = (
-    "no Prometheus is configured for custom and external metrics (steer-control run --autoscaler-metrics)"
-)
 
 PodNames = Callable[[str, Selector], Iterable[str]]
 
@@ -29,7 +25,7 @@ class ClusterSources:
 
     Args:
         metrics_cache: the usage samples that agents send to the leader.
-        prometheus: the source of custom and external metrics, if configured.
+        prometheus: the source of custom and external metrics. A simulation has none.
         names: lists the pods in a namespace that match a selector.
         resource_of: maps an apiVersion and kind to a resource such as "deployments.apps". Raises UnusableMetricError.
         adapters: registered metrics adapters, which take precedence over Prometheus.
@@ -86,32 +82,30 @@ class ClusterSources:
     async def object(
         self, namespace: str, reference: CrossVersionObjectReference, metric: str, labels: Selector | None
     ) -> int:
-        """A custom metric of one object."""
-        resource, name = self._resource_of(reference.api_version, reference.kind), reference.name
+        """A custom metric of one object. As in Kubernetes, a Namespace is the autoscaler's own, whatever its name."""
+        resource = self._resource_of(reference.api_version, reference.kind)
         is_namespace = resource == "namespaces"
+        name = namespace if is_namespace else reference.name
         path = f"namespaces/{name}/metrics" if is_namespace else f"namespaces/{namespace}/{resource}/{name}"
         samples = await self._adapters.of_objects(path, metric, None, labels)
         if samples is None:
-            samples = await self._client().of_objects(
-                resource, "" if is_namespace else namespace, (name,), metric, labels
-            )
-        if reference.name not in samples:
+            samples = await self._client().of_objects(resource, namespace, (name,), metric, labels)
+        if name not in samples:
             raise UnusableMetricError(
-                f"no metrics returned from custom metrics API: {metric} has no series for "
-                f"{reference.kind}/{reference.name}"
+                f"no metrics returned from custom metrics API: {metric} has no series for {reference.kind}/{name}"
             )
-        return samples[reference.name].value
+        return samples[name].value
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> int:
         """The sum of an external metric's series; having no series does not count as zero."""
         values = await self._adapters.external(namespace, metric, labels)
         if values is None:
-            values = [series.value for series in await self._client().external(namespace, metric, labels)]
+            values = [series.millis for series in await self._client().external(namespace, metric, labels)]
         if not values:
             raise UnusableMetricError(f"no metrics returned from external metrics API: {metric} has no series")
         return sum(values)
 
     def _client(self) -> Prometheus:
         if self._prometheus is None:
-            raise UnusableMetricError(NOT_CONFIGURED)
+            raise StepError(Step.NOT_CONNECTED, NOT_CONNECTED)
         return self._prometheus

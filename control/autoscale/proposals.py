@@ -18,6 +18,7 @@ from control.autoscale.replicas import (
     by_utilization,
     by_value,
 )
+from control.autoscale.steps import Step
 from steersman import quantity
 from steersman.types.autoscaling import MetricSpec, MetricTarget
 
@@ -40,12 +41,14 @@ class Measurement:
         value: the value in thousandths, for Object and External metrics.
         problem: the error, if the query failed.
         pods: the target's pods, with their requests for the measured resource.
+        step: the step that failed, if the metric comes from Prometheus.
     """
 
     samples: Mapping[str, Sample] = field(default_factory=dict)
     value: int = 0
     problem: str = ""
     pods: tuple[PodMetricsInfo, ...] = ()
+    step: Step | None = None
 
 
 def source_of(metric: MetricSpec) -> Any:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from control.autoscale.prometheus import ConfigurationError, read_configuration
+from control.autoscale.prometheus.rules import ConfigurationError, read_configuration
 from control.config.profile import DEFAULT, PROFILES, Profile
 from control.controllers.network.addresspool import AddressPool, parse_pool
 from control.ingress.acme.settings import AcmeSettings

@@ -21,7 +21,7 @@ from control.api.pythonpolicies.extender import PolicyExtender
 from control.api.rest.aggregation import Aggregation
 from control.api.webhooks.typechecking import check_policies
 from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.prometheus import Prometheus
+from control.autoscale.prometheus.source import Prometheus
 from control.ca.certificates import CertificateAuthority
 from control.ca.identity import Caller
 from control.ca.tokens import JoinTokens
@@ -65,7 +65,7 @@ class LeaderTasks:
     aggregation: Aggregation
     policies: PythonPolicies
     metrics_cache: MetricsCache
-    prometheus: Prometheus | None
+    prometheus: Prometheus
     backup_schedule: Part
     prepared_term: int = field(default=0, init=False)  # the last term whose initialization is complete
     _controllers: ControllerManager | None = field(default=None, init=False)

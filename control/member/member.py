@@ -52,6 +52,7 @@ from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.api.metrics import resource
+from control.api.metrics.access import PrometheusAccess
 from control.api.metrics.custom import CustomMetrics
 from control.api.pythonpolicies.admission import PythonPolicies
 from control.api.reports import Reports
@@ -68,7 +69,8 @@ from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient
 from control.api.webhooks.conversion import converter_of
 from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.prometheus import prometheus_of
+from control.autoscale.prometheus.rules import read_configuration
+from control.autoscale.prometheus.source import Prometheus
 from control.ca import identity
 from control.ca.files import PkiFolder
 from control.ca.identity import Caller
@@ -275,7 +277,8 @@ class Member:
 
     def _build_metrics(self) -> None:
         config, clock = self.config, self.clock
-        self._prometheus = prometheus_of(config.autoscaler_metrics)
+        rules = read_configuration(config.autoscaler_metrics) if config.autoscaler_metrics is not None else None
+        self._prometheus = Prometheus(PrometheusAccess(self.context, self.webhooks), rules)
         self.metrics_cache = MetricsCache(clock, resource.pod_labels(self.context), resource.pod_owners(self.context))
         self.registry.register(self.metrics_cache)
         resource.register(self.context, self.metrics_cache, self._ask_usage)

@@ -26,7 +26,7 @@ from control.api.simulations import Settings
 from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient, display_url
 from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.prometheus import Prometheus
+from control.autoscale.prometheus.source import Prometheus
 from control.ca import identity
 from control.controllers.auth import serviceaccounts
 from control.controllers.cleanup import eventexpiry, ttlafterfinished

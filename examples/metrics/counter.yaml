@@ -1,6 +1,6 @@
 # A web server that exports a request counter to Prometheus, and an autoscaler that scales on the request rate.
 # The server needs no traffic: it adds five to the counter every second.
-# Start the lab with `steer lab up --monitoring`. See "Scale on custom metrics" in docs/guides/autoscale.md.
+# It needs `steer monitoring install`. See "Scale on custom metrics" in docs/guides/autoscale.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

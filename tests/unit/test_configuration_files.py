@@ -9,7 +9,7 @@ from pathlib import Path
 from control.admission.podsecuritystandards.policy import read_config
 from control.api.audit.policy import read_policy
 from control.api.authentication.tokens import parse
-from control.autoscale.prometheus import CustomRule, ExternalRule, read_configuration
+from control.autoscale.prometheus.rules import CustomRule, ExternalRule, read_configuration
 from control.ca.encryption_keys import decode
 from steersman import config
 from steersman.config import ClusterConfig

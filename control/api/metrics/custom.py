@@ -1,7 +1,6 @@
-"""The custom.metrics.k8s.io and external.metrics.k8s.io APIs, served from the configured Prometheus.
+"""The custom.metrics.k8s.io and external.metrics.k8s.io APIs, served from the connected Prometheus.
 
-There are no kinds behind these groups: a path names an object and a metric, and every rule of `--autoscaler-metrics` is
-a "resource":
+There are no kinds behind these groups: a path names an object and a metric, and every metric is a "resource":
 
     /apis/custom.metrics.k8s.io/v1beta1/namespaces/NS/pods/NAME/METRIC   a namespaced object
     /apis/custom.metrics.k8s.io/v1beta1/nodes/NAME/METRIC                a cluster-scoped object
@@ -10,7 +9,7 @@ a "resource":
 
 The NAME `*` means all objects that match `labelSelector`. Series are selected by `metricLabelSelector` for custom
 metrics, and by `labelSelector` for external metrics. Any member answers, using the same queries as the autoscaler
-(`control.autoscale.prometheus`). A group without rules is not served: clients take an empty one for a broken server.
+(`control.autoscale.prometheus`). Without a Prometheus, the groups are not served.
 Source: k8s.io/metrics, and the answers of prometheus-adapter.
 """
 
@@ -20,10 +19,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from control.api.context import ApiContext
+from control.api.metrics.catalog import ALWAYS_LISTED, Catalog
 from control.api.selection import Selection
-from control.autoscale.adapters import CUSTOM, EXTERNAL, VERSIONS
-from control.autoscale.prometheus import CustomRule, ExternalRule, Prometheus, matchers
-from control.autoscale.replicas import Sample, UnusableMetricError
+from control.autoscale.adapters import EXTERNAL, VERSIONS
+from control.autoscale.prometheus.promql import matchers
+from control.autoscale.prometheus.source import Prometheus
+from control.autoscale.replicas import Sample
+from control.autoscale.steps import Step, StepError
 from control.ca import identity
 from control.registry import Resource
 from steersman import quantity, selectors
@@ -39,108 +41,97 @@ if TYPE_CHECKING:
 ALL: Final = "*"
 # The identity that lists objects by label, so that the caller needs permission only for the metrics.
 OBJECT_LISTER: Final = identity.member("measurements")
+UNKNOWN_METRIC: Final = (Step.NOT_SCRAPED, Step.SCRAPE_FAILS, Step.NO_SUCH_NAME)
+NO_SERIES: Final = (Step.NO_MATCH, Step.NO_VALUE, Step.EMPTY_RULE)
 
 
 class CustomMetrics:
-    """Serves custom and external metrics, if a Prometheus is configured."""
+    """Serves custom and external metrics, while a Prometheus is connected."""
 
-    def __init__(self, context: ApiContext, reads: ObjectReader, prometheus: Prometheus | None) -> None:
+    def __init__(self, context: ApiContext, reads: ObjectReader, prometheus: Prometheus) -> None:
         self._context = context
         self._reads = reads
         self._prometheus = prometheus
-        rules = prometheus.configuration if prometheus is not None else None
-        self._custom = {(rule.resource, rule.name): rule for rule in rules.custom} if rules is not None else {}
-        self._external = {rule.name: rule for rule in rules.external} if rules is not None else {}
-
-    def kinds(self) -> Mapping[tuple[str, str], list[Document]]:
-        """Return an APIResource for each metric, by group and version, for discovery."""
-        custom = [
-            _resource(f"{resource}/{name}", "MetricValueList", namespaced=self._namespaced(resource))
-            for resource, name in sorted(self._custom)
-        ]
-        external = [_resource(name, "ExternalMetricValueList", namespaced=True) for name in sorted(self._external)]
-        by_group = {CUSTOM: custom, EXTERNAL: external}
-        return {
-            (group, version): by_group[group] for group in by_group if by_group[group] for version in VERSIONS[group]
-        }
+        self.catalog = Catalog(context, prometheus)
 
     def serves(self, info: RequestInfo) -> bool:
-        """Return whether a path belongs to a metrics group that has rules."""
-        return info.version in VERSIONS.get(info.group, ()) and bool(
-            self._custom if info.group == CUSTOM else self._external
-        )
+        """Return whether a path belongs to a metrics group that is served."""
+        return info.version in VERSIONS.get(info.group, ()) and self._prometheus.is_connected()
 
-    def rule(self, info: RequestInfo) -> CustomRule | ExternalRule:
-        """Return the rule that provides the metric for a path. Raises ApiError 404."""
-        rule: CustomRule | ExternalRule | None
+    def has_rule(self, info: RequestInfo) -> bool:
+        """Return whether the operator has defined the metric of a path."""
         if info.group == EXTERNAL:
-            rule = self._external.get(info.plural) if info.namespace and not info.name else None
-            description = f"metric {info.plural}"
-        else:
-            resource, metric, _, namespace = _metric_target(info)
-            rule = self._custom.get((resource, metric))
-            if rule is not None and self._namespaced(resource) != bool(namespace):
-                rule = None
-            description = f"metric {metric} for {resource}"
-        if rule is None:
-            raise ApiError("NotFound", f"the server could not find the {description}")
-        return rule
+            return self._prometheus.external_rule(info.plural) is not None
+        resource, metric, _, _ = _metric_target(info)
+        return self._prometheus.custom_rule(resource, metric) is not None
 
     async def answer(self, info: RequestInfo, query: Mapping[str, str]) -> Document:
         """Return the list of values that a path asks for. Raises ApiError."""
-        rule = self.rule(info)
-        try:
-            if isinstance(rule, ExternalRule):
-                return await self._external_values(info, rule, _selector(query, "labelSelector"))
-            return await self._object_values(info, rule, query)
-        except UnusableMetricError as error:
-            raise unavailable(str(error), retry_after=0) from None
+        if info.group == EXTERNAL:
+            return _list("ExternalMetricValueList", info, await self._external_values(info, query))
+        return _list("MetricValueList", info, await self._object_values(info, query))
 
-    async def _external_values(self, info: RequestInfo, rule: ExternalRule, labels: Selector) -> Document:
-        assert self._prometheus is not None
-        items = [
+    async def _external_values(self, info: RequestInfo, query: Mapping[str, str]) -> list[Document]:
+        metric = info.plural
+        not_found = f"the server could not find the metric {metric}"
+        if not info.namespace or info.name:
+            raise ApiError("NotFound", not_found)
+        try:
+            result = await self._prometheus.external(info.namespace, metric, _selector(query, "labelSelector"))
+        except StepError as error:
+            if _is_empty_list(error, metric):
+                return []
+            raise _api_error(error, not_found) from None
+        return [
             {
-                "metricName": rule.name,
+                "metricName": metric,
                 "metricLabels": dict(series.labels),
                 "timestamp": rfc3339(series.at),
-                "value": quantity.canonical(f"{series.value}m"),
+                "value": quantity.canonical(f"{series.millis}m"),
             }
-            for series in await self._prometheus.external(info.namespace, rule.name, labels)
+            for series in result
         ]
-        return _list("ExternalMetricValueList", info, items)
 
-    async def _object_values(self, info: RequestInfo, rule: CustomRule, query: Mapping[str, str]) -> Document:
-        assert self._prometheus is not None
+    async def _object_values(self, info: RequestInfo, query: Mapping[str, str]) -> list[Document]:
         resource, metric, name, namespace = _metric_target(info)
+        not_found = f"the server could not find the metric {metric} for {resource}"
+        kind = self._context.registry.find(name=resource)
+        kind = kind.hub or kind
+        if not metric or kind.namespaced != bool(namespace):
+            raise ApiError("NotFound", not_found)
         labels = _selector(query, "metricLabelSelector")
-        kind = self._kind(resource)
         if name == ALL:
             selection = Selection(kind, query.get("labelSelector", ""), "")
             listing = await self._reads.collect(kind, namespace, OBJECT_LISTER, selection, stale_ok=True)
             names = [kv.key.rpartition("/")[2] for kv in listing.kvs]
         else:
             names = [name]
-        samples = await self._prometheus.of_objects(resource, namespace, names, metric, labels) if names else {}
+            not_found += f" {name}"
+        try:
+            scope = name if resource == "namespaces" else namespace
+            samples = await self._prometheus.of_objects(resource, scope, names, metric, labels)
+        except StepError as error:
+            if name == ALL and (_is_empty_list(error, metric) or (not names and error.step in UNKNOWN_METRIC)):
+                return []
+            raise _api_error(error, not_found) from None
         if name != ALL and name not in samples:
-            raise ApiError("NotFound", f"the server could not find the metric {metric} for {resource} {name}")
-        items = [
-            _value(info, rule, kind, namespace, object_name, samples[object_name], labels)
+            raise ApiError("NotFound", not_found)
+        return [
+            _value(info, metric, kind, namespace, object_name, samples[object_name], labels)
             for object_name in names
             if object_name in samples
         ]
-        return _list("MetricValueList", info, items)
 
-    def _kind(self, resource: str) -> Resource:
-        """Return the storage version of a rule's resource. Raises ApiError 404."""
-        kind = self._context.registry.find(name=resource)
-        return kind.hub or kind
 
-    def _namespaced(self, resource: str) -> bool:
-        """Return whether a resource is namespaced. A custom kind that does not exist yet counts as namespaced."""
-        try:
-            return self._kind(resource).namespaced
-        except ApiError:
-            return True
+def _is_empty_list(error: StepError, metric: str) -> bool:
+    """Return whether a metric exists, and only lacks a value."""
+    return error.step in NO_SERIES or (error.step in UNKNOWN_METRIC and metric == ALWAYS_LISTED)
+
+
+def _api_error(error: StepError, not_found: str) -> ApiError:
+    if error.step in (*UNKNOWN_METRIC, *NO_SERIES):
+        return ApiError("NotFound", f"{not_found}: {error}")
+    return unavailable(str(error), retry_after=0)
 
 
 def _metric_target(info: RequestInfo) -> tuple[str, str, str, str]:
@@ -160,25 +151,21 @@ def _selector(query: Mapping[str, str], name: str) -> Selector:
     return selector
 
 
-def _resource(name: str, kind: str, *, namespaced: bool) -> Document:
-    return {"name": name, "singularName": "", "namespaced": namespaced, "kind": kind, "verbs": ["get"]}
-
-
 def _list(kind: str, info: RequestInfo, items: list[Document]) -> Document:
     return {"kind": kind, "apiVersion": f"{info.group}/{info.version}", "metadata": {}, "items": items}
 
 
 def _value(
-    info: RequestInfo, rule: CustomRule, kind: Resource, namespace: str, name: str, sample: Sample, labels: Selector
+    info: RequestInfo, metric_name: str, kind: Resource, namespace: str, name: str, sample: Sample, labels: Selector
 ) -> Document:
     reference = {"kind": kind.kind, "name": name, "apiVersion": kind.api_version}
     if namespace:
         reference["namespace"] = namespace
     selector = _label_selector(labels) if labels else None
     metric: Document = (
-        {"metricName": rule.name, "selector": selector}
+        {"metricName": metric_name, "selector": selector}
         if info.version == "v1beta1"
-        else {"metric": {"name": rule.name, "selector": selector}}
+        else {"metric": {"name": metric_name, "selector": selector}}
     )
     value = quantity.canonical(f"{sample.value}m")
     return {"describedObject": reference, **metric, "timestamp": rfc3339(sample.at), "value": value}

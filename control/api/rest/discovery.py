@@ -108,7 +108,7 @@ class Discovery:
 
     Args:
         remote: the kinds of aggregated APIs.
-        described: returns the resources that this member serves outside the registry.
+        described: returns the resources that this member serves outside the registry. A group's resources must not change.
     """
 
     def __init__(
@@ -122,7 +122,8 @@ class Discovery:
 
     def document(self, path: str, aggregated: str | None, server: str) -> bytes | None:
         """Return the document for /api, /apis or a path below them, or None. `server` is this member's address."""
-        generation = self._registry.generation, self._remote.generation if self._remote is not None else 0
+        remote_generation = self._remote.generation if self._remote is not None else 0
+        generation = self._registry.generation, remote_generation, tuple(self._described())
         if self._cache_generation != generation:
             self._cache_generation, self._cache = generation, {}
         path = path.rstrip("/")

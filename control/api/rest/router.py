@@ -108,7 +108,7 @@ class Router:
         self._image_routes = image_routes
         self._dashboard = ui.PageRoutes(handlers)
         self._discovery = Discovery(
-            context.registry, aggregation, custom_metrics.kinds if custom_metrics is not None else dict
+            context.registry, aggregation, custom_metrics.catalog.kinds if custom_metrics is not None else dict
         )
         self._openapi = OpenApi(context.registry, str(version["gitVersion"]))
         self._audit = RequestAudit(auditor, context.entropy)
@@ -331,8 +331,9 @@ class Router:
         require(self._context.authorizer, caller, access)
         if verb not in ("get", "list"):
             raise NotAllowedError(["GET"])
-        custom_metrics.rule(info)  # only existing metrics are counted by name
-        self._metrics.begin(request, counting.of_resource(verb, info))
+        # Clients can ask for any name, so only the metrics that have a rule are counted by name.
+        counted = info if custom_metrics.has_rule(info) else info._replace(plural="", subresource="")
+        self._metrics.begin(request, counting.of_resource(verb, counted))
         await self._take_seat(request, self._flows.of_resource(caller, verb, info))
         body = msgspec.json.encode(await custom_metrics.answer(info, parameters))
         representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
@@ -396,6 +397,11 @@ class Router:
             return Response(await self._health_metrics.page(), CIMultiDict({"Content-Type": metrics.CONTENT_TYPE}))
         if name == "openapi":
             return await self._openapi_document(request, path, parameters)
+        if self._custom_metrics is not None and (listing := await self._custom_metrics.catalog.listing(path, caller)):
+            representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
+            response = responses.of_bytes(request, parameters, msgspec.json.encode(listing.document), representation)
+            responses.add_warnings(response.headers, listing.warnings)
+            return response
         if name in ("api", "apis"):
             accept = request.headers.get("Accept", "")
             aggregated = aggregated_version(accept) if path.count("/") == 1 else None

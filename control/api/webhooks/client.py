@@ -16,7 +16,7 @@ import math
 import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -50,7 +50,7 @@ class Endpoint(NamedTuple):
 
 
 class WebhookClient:
-    """Calls webhooks and aggregated API servers.
+    """Calls webhooks, aggregated API servers and Prometheus.
 
     Args:
         dial: opens a connection to a pod's port; None: pods can't be reached.
@@ -129,9 +129,23 @@ class WebhookClient:
         ):
             yield response
 
+    def to_service(
+        self, service: Mapping[str, Any], *, use_tls: bool
+    ) -> AbstractAsyncContextManager[tuple[aiohttp.ClientSession, str]]:
+        """Connect to a Service without this member's certificate. Yield a session for one request, and the base URL.
+
+        Raises WebhookError, OSError, ApiError.
+        """
+        return self._tunnel(service, _tls("") if use_tls else None)
+
+    def to_host(self, host: str) -> aiohttp.ClientSession:
+        """Return a new session for a host that is dialled directly. Raises WebhookError."""
+        self._check_address(host)
+        return aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=_tls("")))
+
     @asynccontextmanager
     async def _tunnel(
-        self, service: Mapping[str, Any], tls: ssl.SSLContext
+        self, service: Mapping[str, Any], tls: ssl.SSLContext | None
     ) -> AsyncIterator[tuple[aiohttp.ClientSession, str]]:
         """Connect to one of a Service's endpoints. Yield an HTTP session and the base URL. Raises WebhookError."""
         endpoint = self._endpoint(service)

@@ -16,12 +16,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from control.autoscale import steps
 from control.autoscale.adapters import Adapters, Ask
 from control.autoscale.cluster_sources import ClusterSources
 from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate, tolerances_of
 from control.autoscale.metrics_cache import MetricsCache
-from control.autoscale.prometheus import Prometheus
-from control.autoscale.proposals import Measurement, Scale, source_of
+from control.autoscale.prometheus.source import Prometheus
+from control.autoscale.proposals import Measurement, Scale, metric_key, source_of
 from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
 from control.autoscale.surges import thresholds_of, without_start_ups
 from control.controllers.framework import conditions
@@ -152,7 +153,10 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     autoscaler = view.autoscaler
     status = autoscaler.status
     updated: Sequence[Any] = status.conditions
-    for condition in outcome.conditions:
+    failed_step = _failed_step(view)
+    if not failed_step:
+        updated = conditions.drop(updated, steps.CONDITION)
+    for condition in (*outcome.conditions, *failed_step):
         state = "True" if condition.status else "False"
         updated = conditions.put(
             updated, conditions.build(updated, condition.type, state, condition.reason, condition.message, now)
@@ -167,6 +171,15 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
     if outcome.replicas is not None:
         document["lastScaleTime"] = rfc3339(now)
     plan.add(UpdateStatus.of(autoscaler, document))
+
+
+def _failed_step(view: View) -> tuple[Condition, ...]:
+    """Return the condition for the first metric that Prometheus could not provide, if there is one."""
+    for metric, measurement in zip(view.autoscaler.spec.metrics, view.measured, strict=False):
+        if measurement.step is not None:
+            message = f"unable to get {metric_key(metric)}: {measurement.problem}"
+            return (Condition(steps.CONDITION, False, measurement.step.value, message),)
+    return ()
 
 
 def kind_of(target: CrossVersionObjectReference) -> str:
@@ -209,7 +222,7 @@ class Options:
 
     Attributes:
         metrics_cache: the resource usage that agents report.
-        prometheus: the source of custom and external metrics, if configured.
+        prometheus: the source of custom and external metrics. A simulation has none.
         ask_adapters: queries the metrics adapters that APIServices register.
         sync_s: the seconds between reconciles of an autoscaler.
     """
@@ -363,6 +376,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                     case "External":
                         value = await sources.external(namespace, source.metric.name, _metric_selector(source))
                         return Measurement(value=value, pods=pod_infos)
+        except steps.StepError as error:
+            return Measurement(problem=str(error), pods=pod_infos, step=error.step)
         except UnusableMetricError as error:
             return Measurement(problem=str(error), pods=pod_infos)
         except TimeoutError:

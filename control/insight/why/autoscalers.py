@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from control.autoscale import steps
 from control.autoscale.adapters import CUSTOM, EXTERNAL
-from control.autoscale.cluster_sources import NOT_CONFIGURED
 from control.autoscale.proposals import source_of
 from control.autoscale.reasons import choice_of
 from control.autoscale.replicas import MissingRequestError, UnusableMetricError, request_of
 from control.controllers.workloads.podautoscaler import kind_of, metrics_info
-from control.insight.why import apiservices, missing, pods
+from control.insight.why import apiservices, custommetrics, missing, pods
 from control.insight.why.explanation import Explanation, Field, Grade, label, note, several, waiting, wrong
 from control.insight.why.fixes import Fix, advise, scale_up
 from control.insight.why.view import View
@@ -70,8 +70,13 @@ def _decision(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
     if active is not None and active.reason == "ScalingDisabled":
         fix = scale_up(label(target.kind, target.name), autoscaler.namespace)
         return note("does not scale", f"{workload} is scaled to 0, which disables autoscaling", fix)
+    failed_step = conditions.get(steps.CONDITION)
     if active is not None and active.status == "False":
+        if failed_step is not None and active.reason in ADAPTER_GROUPS:
+            return custommetrics.explain(view, autoscaler, failed_step, STUCK)
         return _without_metric(view, autoscaler, active)
+    if failed_step is not None:
+        return custommetrics.explain(view, autoscaler, failed_step, "can only scale up, by its other metrics")
     stored = view.get(autoscaler.KIND, autoscaler.namespace, autoscaler.name) or {}
     choice = choice_of(autoscaler, stored.get("status", {}).get("currentMetrics") or ())
     state = f"keeps {workload} at {several(autoscaler.status.current_replicas, 'pod')}"
@@ -96,9 +101,6 @@ def _without_metric(view: View, autoscaler: HorizontalPodAutoscaler, active: Con
         )
     if active.reason not in ADAPTER_GROUPS:
         return wrong(STUCK, message, Fix("correct scaleTargetRef or the metrics", own))
-    if NOT_CONFIGURED in message:
-        text = "configure Prometheus for the members, or install a metrics adapter (docs/guides/autoscale.md)"
-        return wrong(STUCK, f"neither Prometheus nor an adapter serves its metric ({message})", text)
     adapter = apiservices.serving(view, ADAPTER_GROUPS[active.reason])
     if adapter is None:
         source = "Prometheus" if view.may_list(apiservices.KIND, "") else "the metrics adapter or Prometheus"

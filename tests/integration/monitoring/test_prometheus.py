@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from control.autoscale.prometheus import read_configuration
+from control.autoscale.prometheus.rules import read_configuration
 from lab import monitoring
 
 
@@ -24,4 +24,3 @@ def test_prometheus_takes_the_configuration_and_its_rules(tmp_path: Path) -> Non
 def test_the_autoscaler_takes_its_queries() -> None:
     found = read_configuration(monitoring.SOURCE / "autoscaler.yaml")
     assert found.prometheus == "http://monitoring:9090"
-    assert found.custom

@@ -102,14 +102,11 @@ async def test_each_metric_is_discovered(measured: Any) -> None:
     for version in ("v1beta1", "v1beta2"):
         discovery = (await rest.get(f"{CUSTOM}/{version}")).json
         assert (discovery["kind"], discovery["groupVersion"]) == ("APIResourceList", f"custom.metrics.k8s.io/{version}")
-        assert {one["name"]: one["namespaced"] for one in discovery["resources"]} == {
-            "namespaces/pods_up": False,
-            "nodes/heat": False,
-            "pods/up": True,
-        }
+        namespaced = {one["name"]: one["namespaced"] for one in discovery["resources"]}
+        assert namespaced.items() >= {"namespaces/pods_up": False, "nodes/heat": False, "pods/up": True}.items()
         assert {(one["kind"], *one["verbs"]) for one in discovery["resources"]} == {("MetricValueList", "get")}
-    (queue,) = (await rest.get(f"{EXTERNAL}/v1beta1")).json["resources"]
-    assert (queue["name"], queue["kind"]) == ("queue_messages", "ExternalMetricValueList")
+    kinds = {one["name"]: one["kind"] for one in (await rest.get(f"{EXTERNAL}/v1beta1")).json["resources"]}
+    assert kinds["queue_messages"] == "ExternalMetricValueList"
     groups = {one["name"]: one["preferredVersion"]["version"] for one in (await rest.get("/apis")).json["groups"]}
     assert groups["custom.metrics.k8s.io"] == "v1beta2"
     accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
@@ -201,7 +198,7 @@ async def test_who_reads_a_metric_needs_the_right_to_it(measured: Any) -> None:
     assert (written.status, written.headers["Allow"]) == (405, "GET")
 
 
-async def test_without_rules_the_groups_are_not_there(rest: Any) -> None:
+async def test_without_a_prometheus_the_groups_are_not_there(rest: Any) -> None:
     assert (await rest.get(f"{CUSTOM}/v1beta1")).status == 404
     groups = {one["name"] for one in (await rest.get("/apis")).json["groups"]}
     assert not {"custom.metrics.k8s.io", "external.metrics.k8s.io"} & groups

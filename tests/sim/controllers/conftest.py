@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus import Prometheus
+from control.autoscale.prometheus.source import Prometheus
 from control.simulation.cluster import SimulatedCluster
 from control.views.kinds import Pod
 

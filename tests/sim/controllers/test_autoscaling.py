@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus import Configuration, CustomRule, ExternalRule, Prometheus
+from control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule
+from control.autoscale.prometheus.source import Prometheus
 from control.simulation.nodes import SAMPLES_S
 from steersman import ApiError
 from steersman.types import Deployment, Event
@@ -31,11 +32,17 @@ class Monitoring:
         self.dead = False
         self.series: dict[str, list[tuple[dict[str, str], float]]] = {}
 
-    async def fetch(self, _url: str, parameters: Mapping[str, str]) -> bytes:
+    def secret(self) -> None:
+        return None
+
+    def pods_behind(self, _namespace: str, _service: str) -> list[str]:
+        return []
+
+    async def fetch(self, _connection: Any, _route: str, parameters: Mapping[str, str]) -> tuple[int, bytes]:
         if self.dead:
             raise ConnectionRefusedError("connection refused")
         rows = [{"metric": labels, "value": [0, str(v)]} for labels, v in self.series.get(parameters["query"], ())]
-        return json.dumps({"status": "success", "data": {"resultType": "vector", "result": rows}}).encode()
+        return 200, json.dumps({"status": "success", "data": {"resultType": "vector", "result": rows}}).encode()
 
 
 class Scaled:
@@ -86,7 +93,7 @@ class Scaled:
 @pytest.fixture
 async def scaled(simulation: Callable[..., Any]) -> AsyncIterator[Scaled]:
     monitoring = Monitoring()
-    async with simulation(prometheus=Prometheus(RULES, monitoring.fetch)) as world:
+    async with simulation(prometheus=Prometheus(monitoring, RULES)) as world:
         for number in (1, 2):
             await world.nodes.add(f"node-{number}")
         await world.apply(deployment())

@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from control.autoscale.prometheus import (
+from control.autoscale.prometheus.promql import matchers
+from control.autoscale.prometheus.rules import (
     Configuration,
     ConfigurationError,
     CustomRule,
     ExternalRule,
-    Prometheus,
-    matchers,
     read_configuration,
 )
+from control.autoscale.prometheus.source import Prometheus
 from control.autoscale.replicas import UnusableMetricError
 from steersman.selectors import parse
 
@@ -39,26 +39,29 @@ class Server:
         self.answer = answer
         self.queries: list[str] = []
 
-    async def __call__(self, url: str, parameters: Any) -> bytes:
-        assert url == "http://127.0.0.1:9090/api/v1/query"
+    def secret(self) -> None:
+        return None
+
+    async def fetch(self, connection: Any, route: str, parameters: Any) -> tuple[int, bytes]:
+        assert connection.url + route == "http://127.0.0.1:9090/api/v1/query"
         self.queries.append(parameters["query"])
         if isinstance(self.answer, Exception):
             raise self.answer
-        return self.answer if isinstance(self.answer, bytes) else json.dumps(self.answer).encode()
+        return 200, self.answer if isinstance(self.answer, bytes) else json.dumps(self.answer).encode()
 
 
 async def test_a_custom_metric_is_reported_by_pod_in_thousandths() -> None:
     server = Server(vector(({"pod": "a.1"}, "1.5"), ({"pod": "b"}, "2"), ({"job": "x"}, "9")))
-    found = await Prometheus(CONFIGURATION, server).of_objects("pods", "shop", ["a.1", "b"], "rate", parse("code=200"))
+    found = await Prometheus(server, CONFIGURATION).of_objects("pods", "shop", ["a.1", "b"], "rate", parse("code=200"))
     assert {name: sample.value for name, sample in found.items()} == {"a.1": 1500, "b": 2000}
     assert server.queries == ['sum by (pod) (rate(hits{namespace="shop",pod=~"a\\\\.1|b",code=~"200"}[1m]))']
 
 
 async def test_external_series_are_listed_but_those_that_are_no_numbers() -> None:
-    found = await Prometheus(CONFIGURATION, Server(vector(({"queue": "a"}, "3"), ({}, "NaN")))).external(
+    found = await Prometheus(Server(vector(({"queue": "a"}, "3"), ({}, "NaN"))), CONFIGURATION).external(
         "shop", "depth"
     )
-    assert [one.value for one in found] == [3000]
+    assert [one.millis for one in found] == [3000]
 
 
 @pytest.mark.parametrize(
@@ -75,15 +78,7 @@ async def test_external_series_are_listed_but_those_that_are_no_numbers() -> Non
 )
 async def test_a_server_that_is_dead_or_talks_nonsense_is_a_metric_without_a_value(answer: Any, message: str) -> None:
     with pytest.raises(UnusableMetricError, match=message):
-        await Prometheus(CONFIGURATION, Server(answer)).external("shop", "depth")
-
-
-async def test_a_metric_without_a_rule_is_named() -> None:
-    prometheus = Prometheus(CONFIGURATION, Server(vector()))
-    with pytest.raises(UnusableMetricError, match="no rule for the metric nosuch of pods"):
-        await prometheus.of_objects("pods", "shop", ["a"], "nosuch")
-    with pytest.raises(UnusableMetricError, match="no rule for the external metric nosuch"):
-        await prometheus.external("shop", "nosuch")
+        await Prometheus(Server(answer), CONFIGURATION).external("shop", "depth")
 
 
 @pytest.mark.parametrize(

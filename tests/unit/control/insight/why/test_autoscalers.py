@@ -1,13 +1,19 @@
 """An autoscaler's answer quotes its decision, and leads to whatever serves its metric."""
 
+import datetime as dt
+
 import pytest
 
-from control.autoscale.cluster_sources import NOT_CONFIGURED
+from control.autoscale.steps import CONDITION, Step
 from steersman.clock import rfc3339
 from tests.unit.control.insight.why.situations import OWNED, WEB, deployed
 from tests.unit.control.insight.why.world import START, Scene, pod
 
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}
+ORDERS = {
+    "type": "Pods",
+    "pods": {"metric": {"name": "orders"}, "target": {"type": "AverageValue", "averageValue": "2"}},
+}
 FROM_CPU = ("ScalingActive", "True", "ValidMetricFound", "from cpu resource utilization (percentage of request)")
 NO_REQUEST = ("ScalingActive", "False", "FailedGetResourceMetric", "missing request")
 REQUESTS = {"resources": {"requests": {"cpu": "100m"}}}
@@ -96,9 +102,45 @@ def test_a_failing_adapter_is_not_mistaken_for_prometheus(available):
     assert (ADAPTER in answer.fix, "Prometheus" in answer.answer) == (True, False)
 
 
-def test_a_metric_without_any_source_needs_prometheus_or_an_adapter():
-    answer = ask(autoscaled(("ScalingActive", "False", "FailedGetExternalMetric", NOT_CONFIGURED)))
-    assert answer.fix.startswith("configure Prometheus")
+def without_metric(step):
+    """Both messages are meaningless: only the reason may decide."""
+    inactive = ("ScalingActive", "False", "FailedGetPodsMetric", "some words")
+    return autoscaled(inactive, (CONDITION, "False", step.value, "other words"), metrics=[ORDERS])
+
+
+@pytest.mark.parametrize(
+    ("step", "fix", "command"),
+    [
+        (Step.NOT_CONNECTED, "install monitoring", "steer monitoring install"),
+        (Step.INVALID_CONNECTION, "kube-system/autoscaler-prometheus", ""),
+        (Step.UNREACHABLE, "Prometheus is running", "steer monitoring status"),
+        (Step.NOT_SCRAPED, "prometheus.io/scrape", "steer edit deployment/web -n default"),
+        (Step.SCRAPE_FAILS, "prometheus.io/path", "steer edit deployment/web -n default"),
+        (Step.NO_SUCH_NAME, "the metric's name", "steer edit hpa/web -n default"),
+        (Step.NO_MATCH, "the metric's selector", "steer edit hpa/web -n default"),
+    ],
+)
+def test_each_failed_step_has_its_own_remedy(step, fix, command):
+    answer = ask(without_metric(step))
+    assert (answer.state, answer.cause, answer.command) == ("wrong", "other words", command)
+    assert fix in answer.fix
+
+
+@pytest.mark.parametrize(("age_s", "state", "fix"), [(10, "waiting", "wait"), (600, "wrong", "PodMonitor")])
+def test_an_annotated_pod_is_not_told_to_add_the_annotation(age_s, state, fix):
+    world = without_metric(Step.NOT_SCRAPED)
+    started = rfc3339(world.now - dt.timedelta(seconds=age_s))
+    annotated = pod("web-1-a", ready=True, **OWNED)
+    annotated["metadata"]["annotations"] = {"prometheus.io/scrape": "true"}
+    annotated["status"]["startTime"] = started
+    world.put(annotated)
+    answer = ask(world)
+    assert (answer.state, fix in answer.fix) == (state, True)
+
+
+def test_a_missing_metric_is_reported_while_another_one_works():
+    answer = ask(autoscaled(FROM_CPU, (CONDITION, "False", Step.NO_SUCH_NAME.value, "words"), metrics=[CPU, ORDERS]))
+    assert (answer.state, answer.cause) == ("wrong", "words")
 
 
 def test_an_api_service_without_endpoints_leads_to_its_pods_and_to_the_built_in_api():

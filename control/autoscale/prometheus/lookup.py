@@ -1,0 +1,150 @@
+"""Finds a metric in Prometheus by its name alone, among the series of one namespace.
+
+A lookup asks for the namespace's scrape targets, for the series that can provide the metric (`names`), and then for
+their values, which `duplicates` reduces to one copy. If there is no value, it finds out which step failed.
+
+Every query selects by `promql.series_in`, so neither values nor names come from another namespace. The label
+`namespace` is Prometheus' own: it renames a label of that name in a pod's output to `exported_namespace`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from control.autoscale.prometheus import duplicates, names, promql
+from control.autoscale.prometheus.duplicates import Targets
+from control.autoscale.prometheus.names import Reading
+from control.autoscale.prometheus.server import Series, Server
+from control.autoscale.steps import Step, StepError
+from steersman.selectors import Selector
+
+# A rate is taken from the last two samples, so that pods follow a load at once, and a new pod's rate is not diluted.
+# This range only has to hold two samples at any usual scrape interval.
+RATE_RANGE: Final = "5m"
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """The series in which to look for a metric.
+
+    Attributes:
+        subject: names the scope in messages, such as "these pods".
+        label, values: the series have one of these values in this label. Without a label, all series count.
+    """
+
+    namespace: str
+    subject: str
+    label: str = ""
+    values: Sequence[str] = ()
+
+    def select(self, *terms: str) -> str:
+        """Return the PromQL selector of the scope's series that also match `terms`."""
+        if not self.label:
+            return promql.series_in(self.namespace, *terms)
+        within = promql.matcher(self.label, "=~", promql.any_of(self.values))
+        # The second matcher keeps an empty list of values from matching the series that lack the label.
+        return promql.series_in(self.namespace, within, promql.matcher(self.label, "!=", ""), *terms)
+
+
+class Lookup:
+    """Looks for one metric in one scope. Its methods raise StepError."""
+
+    def __init__(self, server: Server, scope: Scope, metric: str, labels: Selector | None) -> None:
+        self._server = server
+        self._scope = scope
+        self._metric = metric
+        self._labels = labels
+
+    async def series(self, *, itemized: bool = False) -> tuple[list[Series], Targets]:
+        """Return the metric's series, of which there is at least one, and the targets that reveal their duplicates.
+
+        Unless they are `itemized`, Prometheus adds up the series of each target, which keeps its response small.
+        """
+        selector = promql.matchers(self._labels)
+        targets = await self._targets()
+        reading = await self._reading()
+        if reading is None:
+            raise await self._why_absent(targets)
+        selected = self._scope.select(_named(reading.series), selector)
+        # A removed target has samples in the range for minutes, but no current value.
+        query = f"(irate({selected}[{RATE_RANGE}]) and {selected})" if reading.is_rate else selected
+        query += " > -Inf < +Inf"  # one NaN would make a whole sum NaN
+        is_cadvisor = reading.series.startswith("container_")
+        if not itemized:
+            grouping = targets.labels() | {self._scope.label or "namespace"}
+            if is_cadvisor:
+                grouping.add("container")
+            query = f"sum by ({','.join(sorted(grouping))}) ({query})"
+        series = await self._server.query(query)
+        if not series:
+            raise await self._why_empty(reading, selected)
+        return duplicates.without_pod_totals(series) if is_cadvisor else series, targets
+
+    async def _targets(self) -> Targets:
+        scope = self._scope
+        query = scope.select(_named("up")) if scope.label == "pod" else promql.series_in(scope.namespace, _named("up"))
+        return Targets(await self._server.query(query))
+
+    async def _reading(self) -> Reading | None:
+        relevant = promql.matcher("__name__", "=~", promql.any_of(names.relevant(self._metric)))
+        existing = await series_names(self._server, self._scope.select(relevant))
+        if self._metric in existing and self._metric.endswith(names.TOTAL) and await self._is_declared_gauge():
+            return Reading(self._metric, is_rate=False)
+        return names.choose(self._metric, existing)
+
+    async def _is_declared_gauge(self) -> bool:
+        try:
+            return await self._server.declared_types(self._scope.namespace, self._metric) == {"gauge"}
+        except StepError:  # servers such as Thanos have only the query API
+            return False
+
+    async def _why_absent(self, targets: Targets) -> StepError:
+        """Explain why the scope has no series for the metric."""
+        scope = self._scope
+        existing = await series_names(self._server, scope.select())
+        nearest = await asyncio.to_thread(names.nearest, self._metric, existing)
+        hint = f"; the nearest names are {', '.join(nearest)}" if nearest else ""
+        if self._metric in existing:
+            return StepError(Step.NO_SUCH_NAME, f"{self._metric} only ever grows, so use its rate{hint}")
+        failing = [target for target in targets.up if not target.value]
+        is_scraped_itself = scope.label in ("", "pod")  # the series of other objects come from any exporter
+        if is_scraped_itself and not targets.up:
+            return StepError(
+                Step.NOT_SCRAPED,
+                f'Prometheus does not scrape {scope.subject} (a pod needs the annotation prometheus.io/scrape: "true")'
+                + hint,
+            )
+        if is_scraped_itself and len(failing) == len(targets.up):
+            return StepError(Step.SCRAPE_FAILS, f"Prometheus fails to scrape {_describe(failing)}")
+        if failing:
+            hint += f"; Prometheus fails to scrape {_describe(failing)}"
+        return StepError(Step.NO_SUCH_NAME, f"Prometheus has no metric {self._metric} for {scope.subject}{hint}")
+
+    async def _why_empty(self, reading: Reading, selected: str) -> StepError:
+        """Explain why series that exist give no value."""
+        if self._labels and not await series_names(self._server, selected):
+            message = f"no series of {reading.series} for {self._scope.subject} matches the selector {self._labels}"
+            return StepError(Step.NO_MATCH, message)
+        if reading.is_rate:
+            return StepError(Step.NO_VALUE, f"the rate of {reading.series} needs two scrapes that give a number")
+        return StepError(Step.NO_VALUE, f"the value of {reading.series} is NaN or infinite")
+
+
+async def series_names(server: Server, selector: str) -> Collection[str]:
+    """Return the names of the current series that a selector matches. Raises StepError."""
+    return {series.labels["__name__"] for series in await server.query(f"count by (__name__) ({selector})")}
+
+
+def _named(name: str) -> str:
+    return promql.matcher("__name__", "=", name)
+
+
+def _describe(targets: Sequence[Series]) -> str:
+    """Name the first of some targets, and count the others."""
+    first = min(targets, key=lambda target: sorted(target.labels.items())).labels
+    address = first.get("instance", "an unknown address")
+    text = f"pod {first['pod']} at {address}" if "pod" in first else address
+    return text if len(targets) == 1 else f"{text} and {len(targets) - 1} more"

@@ -1,0 +1,191 @@
+"""Decides which Prometheus answers a metric, and how.
+
+A rule of `--autoscaler-metrics` answers its own metric, from the file's Prometheus. Any other metric is looked up by
+its name, in the Prometheus that the cluster's Secret names or, without that Secret, in the file's.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from control.autoscale.prometheus import names as metric_names
+from control.autoscale.prometheus import promql
+from control.autoscale.prometheus.lookup import Lookup, Scope, series_names
+from control.autoscale.prometheus.rules import Configuration, CustomRule, ExternalRule, substitute
+from control.autoscale.prometheus.server import Series, Server
+from control.autoscale.replicas import Sample
+from control.autoscale.steps import Step, StepError
+from steersman.document import Document
+from steersman.selectors import Selector
+from steersman_common import prometheusconnection
+from steersman_common.prometheusconnection import Connection, InvalidConnectionError
+
+WINDOW: Final = dt.timedelta(minutes=1)  # the assumed averaging window; the real one is part of the query
+SECRET: Final = f"Secret {prometheusconnection.NAMESPACE}/{prometheusconnection.NAME}"
+NOT_CONNECTED: Final = "no Prometheus is connected to the autoscaler (steer monitoring install)"
+OTHER_LABELS: Final = {"jobs.batch": "job_name"}  # as in kube-state-metrics; `job` is the scrape's
+
+
+class Cluster(Protocol):
+    """What a member knows and can reach."""
+
+    def secret(self) -> Document | None:
+        """Return the Secret that names a Prometheus, if it exists. Raises InvalidConnectionError."""
+
+    def pods_behind(self, namespace: str, service: str) -> Sequence[str]:
+        """Return the names of a Service's pods."""
+
+    async def fetch(self, connection: Connection, route: str, parameters: Mapping[str, str]) -> tuple[int, bytes]:
+        """Send a request to Prometheus. Return the status and the body. Raises OSError, TimeoutError."""
+
+
+@dataclass(frozen=True, slots=True)
+class Prometheus:
+    """The custom and external metrics of a cluster. A method that has no value to return raises StepError."""
+
+    cluster: Cluster
+    configuration: Configuration | None = None
+
+    def is_connected(self) -> bool:
+        """Return whether a Prometheus is named, even if its URL is invalid."""
+        try:
+            return self.configuration is not None or self.cluster.secret() is not None
+        except InvalidConnectionError:
+            return True
+
+    def custom_rule(self, resource: str, metric: str) -> CustomRule | None:
+        """Return the operator's rule for a metric of a resource, if there is one."""
+        rules = self.configuration.custom if self.configuration is not None else ()
+        return next((rule for rule in rules if (rule.name, rule.resource) == (metric, resource)), None)
+
+    def external_rule(self, metric: str) -> ExternalRule | None:
+        """Return the operator's rule for an external metric, if there is one."""
+        rules = self.configuration.external if self.configuration is not None else ()
+        return next((rule for rule in rules if rule.name == metric), None)
+
+    async def of_objects(
+        self, resource: str, namespace: str, names: Sequence[str], metric: str, labels: Selector | None = None
+    ) -> Mapping[str, Sample]:
+        """Return a custom metric by object name, omitting objects without a series.
+
+        For the resource "namespaces", the only name is `namespace`.
+        """
+        if rule := self.custom_rule(resource, metric):
+            return await self._by_rule(rule, namespace, names, labels)
+        if resource == "services":
+            return await self._of_services(namespace, names, metric, labels)
+        label = OTHER_LABELS.get(resource) or promql.label_of(resource)
+        if resource == "namespaces":
+            scope = _whole(namespace)
+        else:
+            scope = Scope(namespace, _subject(label, names), label, names)
+        return await self._by_label(scope, metric, labels)
+
+    async def external(self, namespace: str, metric: str, labels: Selector | None = None) -> Sequence[Series]:
+        """Return the series of an external metric."""
+        rule = self.external_rule(metric)
+        if rule is None:
+            series, targets = await Lookup(self._server(), _whole(namespace), metric, labels).series(itemized=True)
+            return targets.once(series)
+        series = await self._server_of_rules().query(substitute(rule.query, namespace, ".*", labels))
+        if not series:
+            raise _empty(rule)
+        return series
+
+    async def available(self, namespaces: Collection[str] | None, label: str) -> set[str]:
+        """Return the metrics that need no rule, of the series that have a label. None stands for all namespaces."""
+        within = ".+" if namespaces is None else promql.any_of(namespaces)
+        terms = promql.matcher("namespace", "=~", within) + promql.matcher(label, "!=", "")
+        existing = await series_names(self._server(), f"{{{terms.removeprefix(',')}}}")
+        return metric_names.offered(existing, aliases=True)
+
+    async def _by_rule(
+        self, rule: CustomRule, namespace: str, names: Sequence[str], labels: Selector | None
+    ) -> Mapping[str, Sample]:
+        if rule.resource == "namespaces":
+            namespace = ""  # a Namespace is not in a namespace
+        query = substitute(rule.query, namespace, promql.any_of(names) or "^$", labels)
+        samples = {
+            series.labels[rule.series_label]: _sum([series])
+            for series in await self._server_of_rules().query(query)
+            if rule.series_label in series.labels
+        }
+        if samples.keys().isdisjoint(names):
+            raise _empty(rule)
+        return samples
+
+    async def _by_label(self, scope: Scope, metric: str, labels: Selector | None) -> dict[str, Sample]:
+        series, targets = await Lookup(self._server(), scope, metric, labels).series()
+        by_object: dict[str, list[Series]] = {}
+        for entry in series:
+            by_object.setdefault(entry.labels.get(scope.label, scope.namespace), []).append(entry)
+        return {name: _sum(targets.once(entries)) for name, entries in by_object.items()}
+
+    async def _of_services(
+        self, namespace: str, names: Sequence[str], metric: str, labels: Selector | None
+    ) -> Mapping[str, Sample]:
+        """Use the series that name a Service. If a Service has none, add up the series of its pods."""
+        subject = _subject("service", names)
+        samples: dict[str, Sample] = {}
+        failure = None
+        try:
+            samples = await self._by_label(Scope(namespace, subject, "service", names), metric, labels)
+        except StepError as error:
+            if error.step is not Step.NO_SUCH_NAME:
+                raise
+            failure = error
+        backends = {name: self.cluster.pods_behind(namespace, name) for name in names if name not in samples}
+        pods = sorted({pod for of_service in backends.values() for pod in of_service})
+        by_pod: dict[str, Sample] = {}
+        if pods:
+            try:
+                by_pod = await self._by_label(Scope(namespace, f"the pods of {subject}", "pod", pods), metric, labels)
+            except StepError as error:
+                if not samples or error.step in (Step.UNREACHABLE, Step.QUERY_FAILED):
+                    raise
+        elif failure is not None:
+            raise failure
+        for name, of_service in backends.items():
+            if measured := [by_pod[pod] for pod in set(of_service) if pod in by_pod]:
+                samples[name] = Sample(sum(sample.value for sample in measured), measured[0].at, WINDOW)
+        return samples
+
+    def _server(self) -> Server:
+        try:
+            secret = self.cluster.secret()
+            if secret is not None:
+                return Server(prometheusconnection.from_secret(secret), self.cluster.fetch)
+        except InvalidConnectionError as error:
+            raise StepError(Step.INVALID_CONNECTION, f"{SECRET} is invalid: {error}") from None
+        return self._server_of_rules()
+
+    def _server_of_rules(self) -> Server:
+        if self.configuration is None:
+            raise StepError(Step.NOT_CONNECTED, NOT_CONNECTED)
+        try:
+            return Server(prometheusconnection.parse(self.configuration.prometheus), self.cluster.fetch)
+        except InvalidConnectionError as error:
+            raise StepError(Step.INVALID_CONNECTION, f"--autoscaler-metrics is invalid: {error}") from None
+
+
+def _whole(namespace: str) -> Scope:
+    return Scope(namespace, f"namespace {namespace}")
+
+
+def _subject(label: str, names: Sequence[str]) -> str:
+    if label == "pod":
+        return "the selected pods"
+    return f"{label} {names[0]}" if len(names) == 1 else "the selected objects"
+
+
+def _sum(series: Sequence[Series]) -> Sample:
+    return Sample(sum(entry.millis for entry in series), series[0].at, WINDOW)
+
+
+def _empty(rule: CustomRule | ExternalRule) -> StepError:
+    api = "custom" if isinstance(rule, CustomRule) else "external"
+    message = f"no metrics returned from {api} metrics API: the rule {rule.name} of --autoscaler-metrics has no series"
+    return StepError(Step.EMPTY_RULE, message)
