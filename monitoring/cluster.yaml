@@ -33,7 +33,9 @@ kind: NetworkPolicy
 metadata: {name: prometheus}
 spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}
-  ingress: [{from: [{podSelector: {}}]}]
+  ingress:
+    - {from: [{podSelector: {}}], ports: [{port: 9090}]}
+    - {from: [{podSelector: {matchLabels: {app.kubernetes.io/name: standby}}}], ports: [{port: 9093}]}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

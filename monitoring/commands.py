@@ -2,31 +2,39 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict, replace
 from functools import partial
-from typing import Any
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 import click
 from click.core import ParameterSource
 
-from monitoring import installation, verification
-from monitoring.installation import Status
-from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE, Settings
+from monitoring import delivery, edits, installation, removal, verification
+from monitoring.alertmanager.configuration import Notifications
+from monitoring.alertmanager.receivers import NotificationError
+from monitoring.options import NONE, choose_notifications, notification_options
+from monitoring.settings import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, INSTALLED_URL, PROMETHEUS_IMAGE, Settings, recorded
+from monitoring.state import Status
 from steersman import quantity
 from steersman.client import AsyncClient
-from steersman_cli.framework.output import format_option, print_outcome
+from steersman_cli.framework.output import format_option, print_line, print_outcome
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
+
+NOT_INSTALLED: Final = "Grafana is not installed in this cluster. Run `steer monitoring install`."
+PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting and a new pod
 
 
 @click.group()
 def monitoring() -> None:
-    """Run Prometheus and Grafana in the cluster.
+    """Run Prometheus and Grafana in the cluster, and get notified of alerts.
 
     \b
     Examples:
       steer monitoring install
       steer monitoring status
+      steer monitoring test
     """
 
 
@@ -40,12 +48,15 @@ def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> st
 
 
 def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
+    if text == NONE or text.rstrip("/") == INSTALLED_URL:
+        return ""
     if text and (urlsplit(text).scheme not in ("http", "https") or not urlsplit(text).hostname):
         raise click.BadParameter("give an address such as http://prometheus.example.com:9090")
     return text
 
 
 @monitoring.command()
+@notification_options
 @click.option("--storage", default="5Gi", show_default=True, callback=_size, help="Size of Prometheus' volume.")
 @click.option(
     "--service-type",
@@ -59,7 +70,7 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
     default="",
     metavar="URL",
     callback=_url,
-    help="Use this Prometheus instead of installing one. The URL may contain USER:PASSWORD@.",
+    help="Use this Prometheus instead of installing one. The URL may contain USER:PASSWORD@. `none` installs one again.",
 )
 @click.option("--grafana-image", default=GRAFANA_IMAGE, show_default=True, help="Grafana's image.")
 @click.option(
@@ -68,43 +79,106 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
     show_default=True,
     help="Image of Prometheus 3, or of Prometheus 2 with a tag such as v2.55.1.",
 )
+@click.option(
+    "--alertmanager-image",
+    default=ALERTMANAGER_IMAGE,
+    show_default=True,
+    help="Image of Alertmanager 0.25 or later. It runs once there is a receiver or a heartbeat.",
+)
 @duration_option(
     "--timeout", default=300, text="How long to wait for the pods, not counting the download of their images."
 )
 @format_option
 @click.pass_obj
-def install(session: Session, /, timeout: float, output: str, **settings: Any) -> None:
+def install(session: Session, /, timeout: float, output: str, **options: Any) -> None:
     """Install or update Prometheus and Grafana, and print Grafana's address and password.
 
-    Both run in the namespace steersman-monitoring, with Steersman's alerting rules and dashboards. Running the command
-    again keeps the data, the password, the volume's size and the Service's type. It resets the other options that you
-    leave out.
+    Both run in the namespace steersman-monitoring, with Steersman's alerting rules and dashboards. The autoscaler is
+    connected to Prometheus. With a receiver, Alertmanager runs too, and a standby on another node reports the failure
+    of Prometheus' node.
+
+    Running the command again keeps the data, the password and the options that you leave out, except for the images.
 
     \b
     Examples:
       steer monitoring install
+      steer monitoring install --notify https://hooks.slack.com/services/T000/B000/XXXX
       steer monitoring install --storage 50Gi --service-type ClusterIP
     """
     context = click.get_current_context()
+    receivers = {name: options.pop(name) for name in ("notify", "alertmanager_config", "heartbeat_url")}
     given = {
         name: value
-        for name, value in settings.items()
+        for name, value in options.items()
         if context.get_parameter_source(name) is not ParameterSource.DEFAULT
     }
 
     async def work(client: AsyncClient) -> Status | None:
-        chosen = Settings(**{**settings, **await installation.installed_settings(client), **given})
-        try:
-            await installation.install(client, chosen)
-        except installation.ShrinkError as error:
-            raise click.ClickException(str(error)) from None
-        progress = partial(click.echo, err=True)
-        current = await installation.wait(client, timeout, progress)
+        installed = Settings(**await installation.installed_settings(client))
+        chosen = replace(installed, notifications=choose_notifications(installed.notifications, **receivers), **given)
+        if chosen.prometheus_url != installed.prometheus_url:
+            chosen = replace(chosen, prometheus_host="", grafana=True)
+        if "alertmanager_image" in given and not chosen.notifications.enabled:
+            _warn("--alertmanager-image has no effect without --notify, --alertmanager-config or --heartbeat-url")
+        if chosen.prometheus_url and chosen.notifications != installed.notifications:
+            _warn(
+                "only the standby gets these notification settings. If Ansible, Vagrant or `steer lab up --monitoring` "
+                "set up your Prometheus, run it again to copy them to Prometheus' host"
+            )
+        await _say_what_is_kept(client, installed, chosen)
+        for warning in await installation.install(client, chosen):
+            _warn(warning)
+        current = await installation.wait(client, timeout, _progress)
         if current is None or not current.ready:
             return current
-        if not chosen.prometheus_url:
-            current = await verification.check_targets(client, current, progress)
-        return await verification.check_data_source(client, current, progress, external=bool(chosen.prometheus_url))
+        return await _verify(session, client, chosen, current)
+
+    try:
+        current = session.run(work)
+    except (installation.ShrinkError, NotificationError) as error:
+        raise click.ClickException(str(error)) from None
+    _report(current, output)
+
+
+async def _say_what_is_kept(client: AsyncClient, installed: Settings, chosen: Settings) -> None:
+    before, after = installed.notifications, chosen.notifications
+    if before.has_receivers and (before.urls, before.own_config) == (after.urls, after.own_config):
+        _progress("keeping the receivers")
+    if before.heartbeat_url and before.heartbeat_url == after.heartbeat_url:
+        _progress("keeping the heartbeat")
+    if installed.prometheus_url and installed.prometheus_url == chosen.prometheus_url:
+        _progress("keeping the Prometheus of --prometheus-url. `--prometheus-url none` installs one instead")
+    if not chosen.prometheus_url and await edits.own_alerting(client):
+        _progress(
+            "keeping your section `alerting` in the ConfigMap prometheus. Your Alertmanager should route the alert "
+            "Watchdog to no receiver, because it always fires"
+        )
+
+
+async def _verify(session: Session, client: AsyncClient, settings: Settings, current: Status) -> Status:
+    is_external = bool(settings.prometheus_url)
+    if not is_external:
+        current = await verification.check_targets(client, current, _progress)
+    if settings.grafana:
+        current = await verification.check_data_source(client, current, _progress, external=is_external)
+    current = await verification.check_standby(client, current, _progress)
+    return await verification.check_autoscaler(session.registry_config(), current, PROBE_ATTEMPTS)
+
+
+@monitoring.command()
+@format_option
+@click.pass_obj
+def status(session: Session, output: str) -> None:
+    """Print Grafana's address and password, the autoscaler's connection, the receivers, and what is not ready.
+
+    \b
+    Examples:
+      steer monitoring status
+    """
+
+    async def work(client: AsyncClient) -> Status | None:
+        current = await installation.status(client)
+        return current and await verification.check_autoscaler(session.registry_config(), current)
 
     _report(session.run(work), output)
 
@@ -112,21 +186,77 @@ def install(session: Session, /, timeout: float, output: str, **settings: Any) -
 @monitoring.command()
 @format_option
 @click.pass_obj
-def status(session: Session, output: str) -> None:
-    """Print Grafana's address and password, and what is not ready.
+def test(session: Session, output: str) -> None:
+    """Send a test message to every receiver, and fail if one does not accept it.
+
+    Each receiver gets one message from Prometheus' Alertmanager, and one from the standby's.
 
     \b
     Examples:
-      steer monitoring status
+      steer monitoring test
     """
-    _report(session.run(installation.status), output)
+
+    async def work(client: AsyncClient) -> list[dict[str, str]]:
+        current = await installation.status(client)
+        if current is None:
+            raise click.ClickException("Monitoring is not installed. Run `steer monitoring install --notify URL`.")
+        notifications = (await recorded(client)).get("notifications", Notifications())
+        if not notifications.enabled:
+            own = " This command does not test an Alertmanager that you run yourself." if current.receivers else ""
+            raise click.ClickException(f"There is no receiver.{own} Run `steer monitoring install --notify URL`.")
+        for warning in current.warnings:
+            _warn(warning)
+        if not current.is_external:
+            for name in edits.describe_alertmanagers(await edits.own_alerting(client)):
+                _warn(f"{name} is not tested")
+        by_sender = await delivery.send_test(client, current, notifications)
+        return [{"sender": sender, **asdict(result)} for sender, results in by_sender.items() for result in results]
+
+    results = session.run(work)
+    lines = [
+        f"{result['receiver']}: NOT delivered from {result['sender']}: {result['error']}"
+        if result["error"]
+        else f"{result['receiver']}: delivered from {result['sender']}"
+        for result in results
+    ]
+    print_outcome(output, {"deliveries": results}, *lines)
+    if any(result["error"] for result in results):
+        raise click.exceptions.Exit(1)
+
+
+@monitoring.command()
+@click.option("--delete-data", is_flag=True, help="Also delete the metrics, and Grafana's users and dashboards.")
+@format_option
+@click.pass_obj
+def uninstall(session: Session, delete_data: bool, output: str) -> None:
+    """Remove Prometheus, Grafana and the receivers, and disconnect the autoscaler.
+
+    The volumes stay unless you pass --delete-data. Objects that you added to the namespace always stay.
+
+    \b
+    Examples:
+      steer monitoring uninstall
+      steer monitoring uninstall --delete-data
+    """
+    outcome = session.run(partial(removal.uninstall, delete_data=delete_data))
+    for warning in outcome.warnings:
+        _warn(warning)
+    print_outcome(output, asdict(outcome), *outcome.lines())
+
+
+def _progress(text: str) -> None:
+    print_line(text, err=True)
+
+
+def _warn(text: str) -> None:
+    click.echo(f"warning: {text}", err=True)
 
 
 def _report(current: Status | None, output: str) -> None:
     if current is None:
-        raise click.ClickException("Grafana is not installed in this cluster. Run `steer monitoring install`.")
+        raise click.ClickException(NOT_INSTALLED)
     for warning in current.warnings:
-        click.echo(f"warning: {warning}", err=True)
+        _warn(warning)
     print_outcome(output, current.document(), *current.lines())
     if not current.ready:
         raise click.exceptions.Exit(1)

@@ -1,71 +1,169 @@
-"""Builds the objects that run Prometheus and Grafana in a cluster, from `cluster.yaml` and the files beside it."""
+"""Builds the objects of an installation, from `cluster.yaml`, `notifications.yaml` and the files beside them."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
 import yaml
 
+from monitoring import standby
+from monitoring.alertmanager import configuration as alertmanager
 from monitoring.prometheus import configuration
+from monitoring.settings import (
+    ALERTMANAGER_IMAGE,
+    GRAFANA_IMAGE,
+    INSTALLED_URL,
+    NAMESPACE,
+    PROMETHEUS_IMAGE,
+    Settings,
+    record,
+    secret,
+)
 from steersman import quantity
 from steersman.document import Document
 
+__all__ = ["ALERTMANAGER_IMAGE", "GRAFANA_IMAGE", "NAMESPACE", "PROMETHEUS_IMAGE", "Settings"]
+
 DIRECTORY: Final = Path(__file__).parent
-NAMESPACE: Final = "steersman-monitoring"
-GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.3"
-PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.1"
 SCRAPE_INTERVAL: Final = "15s"
 RETAINED_SHARE: Final = 0.8  # the fraction of the volume for retained data; compaction needs the rest
 CREDENTIALS: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
+CHECKSUM: Final = "checksum/config"
+ALERTMANAGER_CONFIG: Final = "steersman-alertmanager"  # a user's own Secret may have the plain name
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """The installation's options. With `prometheus_url`, Grafana reads that Prometheus and none is installed."""
+class Key(NamedTuple):
+    """The identity of an installation's object."""
 
-    grafana_image: str = GRAFANA_IMAGE
-    prometheus_image: str = PROMETHEUS_IMAGE
-    prometheus_url: str = ""
-    storage: str = "5Gi"
-    service_type: str = "LoadBalancer"
+    kind: str
+    name: str
+
+    @classmethod
+    def of(cls, document: Document) -> Key:
+        return cls(document["kind"], document["metadata"]["name"])
+
+    def __str__(self) -> str:
+        return f"{self.kind.lower()}/{self.name}"
 
 
-def documents(settings: Settings) -> list[Document]:
-    """Every object except the Secret with Grafana's password, in the order in which to apply them."""
-    objects = {
-        (document["kind"], document["metadata"]["name"]): document
-        for document in yaml.safe_load_all((DIRECTORY / "cluster.yaml").read_text())
-    }
-    namespace = objects.pop(("Namespace", NAMESPACE))
-    files = _grafana_files(settings.prometheus_url or f"http://prometheus.{NAMESPACE}.svc:9090")
-    _complete(objects["Deployment", "grafana"], settings.grafana_image, files)
-    objects["Service", "grafana"]["spec"]["type"] = settings.service_type
-    if settings.prometheus_url:
-        grafana = [document for (_, name), document in objects.items() if name == "grafana"]
-        return [namespace, objects["PriorityClass", NAMESPACE], *files, *grafana]
-    _prefer_node_of("prometheus", objects["Deployment", "grafana"])
-    _prefer_node_of("grafana", objects["Deployment", "prometheus"])
-    prometheus_files = _prometheus_files(_major_version(settings.prometheus_image))
-    container = _complete(objects["Deployment", "prometheus"], settings.prometheus_image, prometheus_files)
+def documents(settings: Settings, own_alerting: dict[str, Any] | None = None) -> list[Document]:
+    """Every object except Grafana's password and the standby, in the order in which to apply them.
+
+    `own_alerting` is what a user has added to the section `alerting` of Prometheus' configuration.
+    """
+    fixed = {Key.of(document): document for document in yaml.safe_load_all((DIRECTORY / "cluster.yaml").read_text())}
+    objects = [fixed[Key("Namespace", NAMESPACE)], record(settings), fixed[Key("PriorityClass", NAMESPACE)]]
+    if settings.notifications.enabled:
+        objects.append(_alertmanager_secret(settings))
+    if settings.has_standby or not settings.prometheus_url:
+        kinds = ("ServiceAccount", "ClusterRole", "ClusterRoleBinding")
+        objects += [document for key, document in fixed.items() if key.kind in kinds]
+    if not settings.prometheus_url:
+        parts = {key.kind: document for key, document in fixed.items() if key.name == "prometheus"}
+        objects += _prometheus(settings, parts, own_alerting or {})
+    if settings.grafana:
+        objects += _grafana(settings, {key.kind: document for key, document in fixed.items() if key.name == "grafana"})
+    return objects
+
+
+def standby_documents(settings: Settings, placement: standby.Placement) -> list[Document]:
+    """The standby's objects. Beside an installed Prometheus it would die with it, so it needs another node."""
+    _, policy, deployment = yaml.safe_load_all((DIRECTORY / "notifications.yaml").read_text())
+    files = secret(standby.NAME, standby.files(settings, _prometheus_config(settings), placement.primary_node))
+    _complete(deployment, settings.prometheus_image, [files])
+    _add_alertmanager(deployment, settings)
+    deployment["spec"]["replicas"] = 1 if placement.has_other_node or settings.prometheus_url else 0
+    if placement.primary_node and placement.has_other_node:
+        elsewhere = {"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": [placement.primary_node]}]}
+        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [elsewhere]}}
+        deployment["spec"]["template"]["spec"]["affinity"] = {"nodeAffinity": required}
+    return [files, policy, deployment]
+
+
+def all_keys() -> list[Key]:
+    """The objects that any settings can create, except for the namespace and Grafana's password."""
+    settings = Settings(notifications=alertmanager.Notifications(heartbeat_url="http://localhost"))
+    _, *objects = documents(settings)
+    return [Key.of(document) for document in (*objects, *standby_documents(settings, standby.Placement()))]
+
+
+def checksum(files: object) -> str:
+    """Return the value of an annotation that restarts a pod when its files change."""
+    return hashlib.sha256(json.dumps(files).encode()).hexdigest()[:16]
+
+
+def prometheus_files(config: dict[str, Any], rules: dict[str, str]) -> list[Document]:
+    """Return Prometheus' ConfigMaps."""
+    return [
+        _config_map("prometheus", {"prometheus.yml": yaml.safe_dump(config, sort_keys=False)}),
+        _config_map("prometheus-rules", dict(sorted(rules.items()))),
+    ]
+
+
+def _prometheus(settings: Settings, parts: dict[str, Document], own_alerting: dict[str, Any]) -> list[Document]:
+    deployment, service, claim = parts["Deployment"], parts["Service"], parts["PersistentVolumeClaim"]
+    config = _prometheus_config(settings)
+    rules = _read((configuration.DIRECTORY / "rules").glob("*.yml"))
+    alerting = dict(own_alerting)
+    if settings.notifications.enabled:
+        alerting["alertmanagers"] = [*alertmanager.alerting()["alertmanagers"], *alerting.get("alertmanagers", ())]
+        _add_alertmanager(deployment, settings)
+        service["spec"]["ports"].append({"name": "alertmanager", "port": alertmanager.PORT})
+        # Grafana and the autoscaler need no Alertmanager. The standby must reach a Prometheus whose agent has died.
+        service["spec"]["publishNotReadyAddresses"] = True
+    # The first checksum leaves out `alerting`, so that it shows whether a user has edited anything else.
+    container = _complete(deployment, settings.prometheus_image, prometheus_files(config, rules))
+    if alerting:
+        config["alerting"] = alerting
+        _annotate(deployment, "checksum/alerting", checksum(yaml.safe_dump(alerting)))
     retained = int(float(quantity.parse(settings.storage)) * RETAINED_SHARE)
     container["args"].append(f"--storage.tsdb.retention.size={retained}B")
-    objects["PersistentVolumeClaim", "prometheus"]["spec"]["resources"]["requests"]["storage"] = settings.storage
-    return [namespace, *files, *prometheus_files, *objects.values()]
+    claim["spec"]["resources"]["requests"]["storage"] = settings.storage
+    _prefer_node_of("grafana", deployment)
+    return [*prometheus_files(config, rules), parts["NetworkPolicy"], claim, service, deployment]
+
+
+def _grafana(settings: Settings, parts: dict[str, Document]) -> list[Document]:
+    files = _grafana_files(settings.prometheus_url or INSTALLED_URL)
+    _complete(parts["Deployment"], settings.grafana_image, files)
+    parts["Service"]["spec"]["type"] = settings.service_type
+    if not settings.prometheus_url:
+        _prefer_node_of("prometheus", parts["Deployment"])
+    return [*files, *parts.values()]
+
+
+def _alertmanager_secret(settings: Settings) -> Document:
+    return secret(ALERTMANAGER_CONFIG, {"alertmanager.yml": alertmanager.render(settings.notifications)})
+
+
+def _add_alertmanager(deployment: Document, settings: Settings) -> None:
+    """Run Alertmanager in a Prometheus' pod. Its silences and its notification log are on that Prometheus' volume."""
+    container = next(yaml.safe_load_all((DIRECTORY / "notifications.yaml").read_text()))
+    container["image"] = settings.alertmanager_image
+    container["args"] += alertmanager.FLAGS
+    pod = deployment["spec"]["template"]["spec"]
+    pod["containers"][0]["args"] += alertmanager.PROMETHEUS_FLAGS
+    pod["containers"].append(container)
+    pod["volumes"].append({"name": "alertmanager", "secret": {"secretName": ALERTMANAGER_CONFIG}})
+    _annotate(deployment, "checksum/alertmanager", checksum(_alertmanager_secret(settings)))
+    _annotate(deployment, "kubectl.kubernetes.io/default-container", "prometheus")
 
 
 def _complete(deployment: Document, image: str, files: list[Document]) -> Document:
     """Set a Deployment's image, make it restart when its files change, and return its container."""
-    template = deployment["spec"]["template"]
-    checksum = hashlib.sha256(json.dumps(files).encode()).hexdigest()[:16]
-    template["metadata"]["annotations"] = {"checksum/config": checksum}
-    template["spec"]["containers"][0]["image"] = image
-    return template["spec"]["containers"][0]
+    _annotate(deployment, CHECKSUM, checksum(files))
+    container = deployment["spec"]["template"]["spec"]["containers"][0]
+    container["image"] = image
+    return container
+
+
+def _annotate(deployment: Document, name: str, value: str) -> None:
+    deployment["spec"]["template"]["metadata"].setdefault("annotations", {})[name] = value
 
 
 def _prefer_node_of(name: str, deployment: Document) -> None:
@@ -94,9 +192,9 @@ def _grafana_files(prometheus_url: str) -> list[Document]:
         password = _literal(unquote(address.password or ""))
         sources["datasources"][0] |= {"basicAuth": True, "secureJsonData": {"basicAuthPassword": password}}
     sources["datasources"][0] |= {key: _literal(value) for key, value in source.items()}
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "grafana-datasources"}}
+    data_sources = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "grafana-datasources"}}
     return [
-        {**secret, "stringData": {"steersman.yaml": yaml.safe_dump(sources)}},
+        {**data_sources, "stringData": {"steersman.yaml": yaml.safe_dump(sources)}},
         _config_map("grafana-providers", _read((provisioning / "dashboards").glob("*.yaml"))),
         _config_map("grafana-dashboards", _read((DIRECTORY / "grafana" / "dashboards").glob("*.json"))),
     ]
@@ -107,9 +205,9 @@ def _literal(text: str) -> str:
     return text.replace("$", "$$")
 
 
-def _prometheus_files(major_version: int) -> list[Document]:
-    """Return Prometheus' ConfigMaps. The configuration for hosts is adapted to a pod and its service account."""
-    text = configuration.render(SCRAPE_INTERVAL, major_version)
+def _prometheus_config(settings: Settings) -> dict[str, Any]:
+    """Adapt the configuration for hosts to a pod and its service account."""
+    text = configuration.render(SCRAPE_INTERVAL, _major_version(settings.prometheus_image))
     config = yaml.safe_load(text.replace("kubernetes:6443", "kubernetes.default.svc:443"))
     config["rule_files"] = ["/etc/prometheus-rules/*.yml"]
     for job in config["scrape_configs"]:
@@ -118,10 +216,7 @@ def _prometheus_files(major_version: int) -> list[Document]:
                 client["tls_config"] = {"ca_file": f"{CREDENTIALS}/ca.crt"}
                 # In service discovery, Prometheus 2 has no default for the type.
                 client["authorization"] = {"type": "Bearer", "credentials_file": f"{CREDENTIALS}/token"}
-    return [
-        _config_map("prometheus", {"prometheus.yml": yaml.safe_dump(config, sort_keys=False)}),
-        _config_map("prometheus-rules", _read((configuration.DIRECTORY / "rules").glob("*.yml"))),
-    ]
+    return config
 
 
 def _config_map(name: str, data: dict[str, str]) -> Document:

@@ -1,6 +1,6 @@
 """Checks through port forwarding that ready pods do their work: Prometheus scrapes, and Grafana can query it.
 
-Only `install` does this. If Grafana's password was changed, repeated logins by `status` would lock the account.
+Only `install` logs in to Grafana. If Grafana's password was changed, repeated logins by `status` would lock the account.
 """
 
 from __future__ import annotations
@@ -8,15 +8,18 @@ from __future__ import annotations
 import asyncio
 import base64
 import http.client
+import json
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
 from typing import Final
 
-from monitoring import targets
-from monitoring.installation import POLL_S, PORT, USER, Status
-from monitoring.manifests import NAMESPACE
+from monitoring import autoscaler, standby, targets
+from monitoring.installation import POLL_S
+from monitoring.settings import NAMESPACE
+from monitoring.state import PORT, USER, Status
 from steersman.client import AsyncClient
+from steersman.config import ClusterConfig
 from steersman.types import Node
 
 PROMETHEUS_PORT: Final = 9090
@@ -43,6 +46,54 @@ async def check_targets(client: AsyncClient, current: Status, progress: Callable
             if asyncio.get_running_loop().time() > deadline:
                 return current.failing("prometheus", problem)
             await asyncio.sleep(SCRAPE_POLL_S)
+
+
+async def check_standby(client: AsyncClient, current: Status, progress: Callable[[str], None]) -> Status:
+    """Wait until the standby scrapes the cluster and Prometheus, and mark it as failed otherwise. Raises ApiError."""
+    part = next((part for part in current.parts if part.name == standby.NAME), None)
+    if part is None:
+        return current
+    progress("checking that the standby watches Prometheus")
+    deadline = asyncio.get_running_loop().time() + SCRAPE_TIMEOUT_S
+    async with client.port_forward(part.pod, PROMETHEUS_PORT, NAMESPACE) as port:
+        while problem := _standby_problem((await asyncio.to_thread(_get, port, targets.TARGETS_PATH))[1]):
+            if asyncio.get_running_loop().time() > deadline:
+                return current.failing(standby.NAME, problem)
+            await asyncio.sleep(SCRAPE_POLL_S)
+    return current
+
+
+def _standby_problem(reply: str) -> str:
+    try:
+        active = json.loads(reply)["data"]["activeTargets"]
+    except (ValueError, KeyError, TypeError):
+        return f"it does not list its targets: {reply[:200]}"
+    for job in (standby.PRIMARY_JOB, *standby.JOBS):
+        discovered = [target for target in active if target["scrapePool"] == job]
+        failing = [target for target in discovered if target["health"] != "up"]
+        if not discovered:
+            return f"it has no target in the job {job}"
+        if failing and (job == standby.PRIMARY_JOB or failing == discovered):
+            return (
+                f"it cannot scrape {failing[0]['scrapeUrl']}: {failing[0]['lastError'] or 'no scrape has finished yet'}"
+            )
+    return ""
+
+
+async def check_autoscaler(cluster: ClusterConfig, current: Status, attempts: int = 1) -> Status:
+    """Have a member query the autoscaler's Prometheus, and record why it cannot. Raises ConfigError."""
+    connection = current.autoscaler
+    if not connection.url or connection.adapter:
+        return current
+    code, message = await asyncio.to_thread(autoscaler.probe, cluster)
+    if code in (404, 503) and attempts > 1:
+        await asyncio.sleep(SCRAPE_POLL_S)
+        return await check_autoscaler(cluster, current, attempts - 1)
+    if code == 404:
+        message = "the control plane runs a version that does not read this setting. Upgrade it"
+    elif code not in (200, 503):
+        return replace(current, warnings=(*current.warnings, f"the autoscaler's connection was not checked: {message}"))
+    return replace(current, autoscaler=replace(connection, problem=message))
 
 
 async def check_data_source(

@@ -1,7 +1,7 @@
 """Builds Alertmanager's configuration from the notification settings, for Alertmanager 0.25 and later. Pure functions.
 
 A user's own configuration keeps its routes and receivers. Steersman's routes come before them, and take only the alerts
-that are no messages: the heartbeat, the inhibitor of `rules.yml`, and the alert of `steer monitoring test`.
+that are no messages: the heartbeat, and the alert of `steer monitoring test`.
 
 The test alert goes to a copy of each integration. Alertmanager's log names the copy, and so tells what became of the test.
 """
@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, Final
 
 import yaml
@@ -18,7 +17,6 @@ import yaml
 from monitoring.alertmanager import receivers
 from monitoring.alertmanager.receivers import Integration, NotificationError
 
-RULES: Final = Path(__file__).parent / "rules.yml"  # for each Prometheus that sends to this configuration
 PORT: Final = 9093
 FLAGS: Final = (
     "--cluster.listen-address=",  # no gossip
@@ -30,7 +28,6 @@ FLAGS: Final = (
 PROMETHEUS_FLAGS: Final = ("--rules.alert.for-grace-period=1s",)
 
 TEST_ALERT: Final = "SteersmanTest"
-INHIBITOR: Final = "SteersmanHostInhibitor"
 OUTAGES: Final = "KubeNodeNotReady|SteersmanMemberDown|SteersmanNoLeader|SteersmanPrometheusDown"
 PREFIX: Final = "steersman-"  # of the receivers that this module adds
 NOBODY: Final = f"{PREFIX}nobody"
@@ -72,7 +69,6 @@ class Destination:
 def render(notifications: Notifications) -> str:
     """Return the text of alertmanager.yml, which includes the messages' templates. Raises NotificationError."""
     config = _base(notifications)
-    routes: list[Config] = [{"matchers": [f'alertname="{INHIBITOR}"'], "receiver": NOBODY}]
     config["receivers"].append({"name": NOBODY})
     tests = []
     for destination in destinations(notifications):
@@ -83,8 +79,7 @@ def render(notifications: Notifications) -> str:
         config["receivers"].append({"name": destination.test_receiver, integration.key: [copy]})
         tests.append({"receiver": destination.test_receiver, "continue": True})
     own_routes = config["route"].get("routes") or []
-    config["route"]["routes"] = [*routes, _test_route(tests), *_watchdog_routes(notifications, own_routes), *own_routes]
-    config["inhibit_rules"] = [*(config.get("inhibit_rules") or []), *_inhibit_rules()]
+    config["route"]["routes"] = [_test_route(tests), *_watchdog_routes(notifications, own_routes), *own_routes]
     return yaml.safe_dump(config, sort_keys=False)
 
 
@@ -104,8 +99,11 @@ def destinations(notifications: Notifications) -> list[Destination]:
 
 
 def alerting(address: str = f"127.0.0.1:{PORT}") -> Config:
-    """Return the section `alerting` of prometheus.yml for an Alertmanager at this address."""
-    return {"alertmanagers": [{"static_configs": [{"targets": [address]}]}]}
+    """Return the section `alerting` of prometheus.yml for an Alertmanager at this address.
+
+    The label has no effect. It tells this entry from one that a user has added.
+    """
+    return {"alertmanagers": [{"static_configs": [{"targets": [address], "labels": {"installed_by": "steer"}}]}]}
 
 
 def _base(notifications: Notifications) -> Config:
@@ -132,7 +130,7 @@ def _route() -> Config:
             {"matchers": ['severity=~"info|none"'], "receiver": NOBODY},
             # The standby waits while the only other node is drained.
             {"matchers": [*standby, 'alertname=~"KubePodPending|KubeDeployment.*"'], "receiver": NOBODY},
-            # Each host has its own message. The rules have used up most of the two minutes, so it does not wait.
+            # Each host has its own message. The rules give one alert for it, so there is nothing to wait for.
             {
                 "matchers": [f'alertname=~"{OUTAGES}"'],
                 "group_by": ["alertname", "object"],
@@ -165,20 +163,6 @@ def _watchdog_routes(notifications: Notifications, own_routes: list[Config]) -> 
     return [] if is_routed_by_user else [{"matchers": matchers, "receiver": NOBODY}]
 
 
-def _inhibit_rules() -> list[Config]:
-    return [
-        {
-            "source_matchers": [f'alertname="{INHIBITOR}"'],
-            "target_matchers": ['alertname="SteersmanMemberDown"'],
-            "equal": ["member"],
-        },
-        {
-            "source_matchers": ['alertname="SteersmanMemberDown"'],
-            "target_matchers": ['alertname="TargetDown"', 'job="apiserver"'],
-        },
-    ]
-
-
 def _parse_own(text: str) -> Config:
     """Check what this module relies on. Alertmanager checks the rest when it starts."""
     try:
@@ -191,8 +175,6 @@ def _parse_own(text: str) -> Config:
         raise NotificationError("the Alertmanager configuration needs the sections `route` and `receivers`")
     if not _is_list_of_mappings(config["route"].get("routes") or []):
         raise NotificationError("`route.routes` in the Alertmanager configuration must be a list of routes")
-    if not _is_list_of_mappings(config.get("inhibit_rules") or []):
-        raise NotificationError("`inhibit_rules` in the Alertmanager configuration must be a list of rules")
     if not _is_list_of_mappings(config.get("receivers")) or not all("name" in entry for entry in config["receivers"]):
         raise NotificationError("`receivers` in the Alertmanager configuration must be a list of named receivers")
     names = [str(receiver["name"]) for receiver in config["receivers"]]

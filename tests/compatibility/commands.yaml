@@ -1441,7 +1441,11 @@ steer migrate -y: {takes: nothing}
 steer migrate <1>: {takes: text, values: -1}
 steer monitoring: {does: group}
 steer monitoring install: {does: command}
+steer monitoring install --alertmanager-config: {takes: filename}
+steer monitoring install --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.34.1'}
 steer monitoring install --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
+steer monitoring install --heartbeat-url: {takes: text}
+steer monitoring install --notify: {takes: text, repeatable: true}
 steer monitoring install --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.1'}
 steer monitoring install --prometheus-url: {takes: text}
@@ -1452,6 +1456,13 @@ steer monitoring install -o: {takes: choice, choices: [text, json, yaml], defaul
 steer monitoring status: {does: command}
 steer monitoring status --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer monitoring status -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer monitoring test: {does: command}
+steer monitoring test --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer monitoring test -o: {takes: choice, choices: [text, json, yaml], default: text}
+steer monitoring uninstall: {does: command}
+steer monitoring uninstall --delete-data: {takes: nothing}
+steer monitoring uninstall --output: {takes: choice, choices: [text, json, yaml], default: text}
+steer monitoring uninstall -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer node: {does: group}
 steer node recover: {does: command}
 steer node recover --dry-run: {takes: nothing}

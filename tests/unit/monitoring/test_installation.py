@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from monitoring import installation
-from monitoring.installation import Part, Status
+from monitoring import installation, state
 from monitoring.manifests import NAMESPACE, Settings, documents
+from monitoring.state import Part, Status
 from node.checks import system
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Event, Node, Pod
@@ -34,7 +34,7 @@ async def test_grafana_and_prometheus_share_a_node_although_others_are_emptier(c
     objects = documents(Settings())
     deployments = [document for document in objects if document["kind"] == "Deployment"]
     others = [document for document in objects if document not in deployments]
-    monkeypatch.setattr(installation, "documents", lambda _: [*others, *order(deployments)])
+    monkeypatch.setattr(installation, "documents", lambda *_: [*others, *order(deployments)])
     status = await installed(cluster, Settings())
     assert len({part.node for part in status.parts}) == 1
     assert (status.ready, status.warnings) == (True, ())
@@ -62,7 +62,7 @@ async def test_an_update_keeps_the_password_the_size_and_the_address(cluster):
     first = await installed(cluster, Settings(storage="8Gi", service_type="NodePort"))
     kept = await installation.installed_settings(cluster.async_client)
     second = await installed(cluster, Settings(grafana_image="grafana:newer", **kept))
-    assert kept == {"storage": "8Gi", "service_type": "NodePort"}
+    assert Settings(**kept) == Settings(storage="8Gi", service_type="NodePort")
     assert (second.password, second.url) == (first.password, first.url)
 
 
@@ -80,7 +80,7 @@ async def test_the_address_is_that_of_grafanas_own_node_if_the_load_balancer_has
             for name, ip in addresses.items()
         ]
 
-    assert await installation._url(SimpleNamespace(get=service, list=nodes), "node-2") == "http://192.0.2.2:3000"
+    assert await state._url(SimpleNamespace(get=service, list=nodes), "node-2") == "http://192.0.2.2:3000"
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ async def test_the_address_is_that_of_grafanas_own_node_if_the_load_balancer_has
 )
 def test_under_wsl_grafanas_address_is_one_that_windows_reaches(monkeypatch, url, needs_forwarding):
     monkeypatch.setattr(system, "read", lambda: system.System(kernel="6.6.87.2-microsoft-standard-WSL2"))
-    (line,) = Status((), url, "secret").lines()
+    *_, line = Status((), url, "secret").lines()
     assert ("steer port-forward" in line, url in line) == (needs_forwarding, not needs_forwarding)
 
 
@@ -127,7 +127,7 @@ CREATING = {"state": {"waiting": {"reason": "ContainerCreating"}}}
     ],
 )
 async def test_a_download_lasts_from_pulling_to_pulled_on_a_ready_node(events, node_ready, image):
-    part = await installation._part(client_with(CREATING, *events, node_ready=node_ready), GRAFANA)
+    part = await state._part(client_with(CREATING, *events, node_ready=node_ready), GRAFANA)
     assert part.downloading == image
 
 
@@ -137,7 +137,7 @@ async def test_a_crash_loop_fails_with_the_last_line_of_the_log():
         "state": {"waiting": {"reason": "CrashLoopBackOff"}},
         "lastState": {"terminated": {"exitCode": 2, "message": "starting\nerror loading config\n"}},
     }
-    part = await installation._part(client_with(crashing), GRAFANA)
+    part = await state._part(client_with(crashing), GRAFANA)
     assert part.failed
     assert "code 2: error loading config" in part.problem
 

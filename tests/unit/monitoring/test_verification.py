@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from monitoring import targets, verification
-from monitoring.installation import Part, Status
+from monitoring.state import Part, Status
 
 STARTED = Status((Part("prometheus", ready=True), Part("grafana", ready=True)), "", "secret")
 
