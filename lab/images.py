@@ -46,6 +46,7 @@ class File:
     link: str = ""
     directory: bool = False
     owner: int = 0  # user and group
+    capabilities: bytes = b""  # the value of the extended attribute security.capability
 
     @property
     def permissions(self) -> int:
@@ -97,6 +98,10 @@ def tar(files: Sequence[File]) -> bytes:
                 continue
             entry = tarfile.TarInfo(path)
             entry.mode, entry.uid, entry.gid = file.permissions, file.owner, file.owner
+            if file.capabilities:
+                entry.pax_headers = {
+                    "SCHILY.xattr.security.capability": file.capabilities.decode(errors="surrogateescape")
+                }
             if file.link:
                 entry.type, entry.linkname, entry.mode = tarfile.SYMTYPE, file.link, 0o777
                 archive.addfile(entry)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import Final
+from typing import Any, ClassVar, Final
 
 from bench.peers.host import ADDRESS, NAME
 from bench.peers.images import PAUSE
@@ -72,6 +72,9 @@ class Kubernetes(KubernetesApi):
         "/usr/lib/cni/bridge",
         "kubectl",
     )
+    feature_gates: ClassVar[tuple[str, ...]] = ()  # to turn on
+    cni_plugins: ClassVar[tuple[dict[str, Any], ...]] = (BRIDGE,)
+    kubelet_settings: ClassVar[dict[str, Any]] = KUBELET
 
     def start(self) -> None:
         self.start_control_plane()
@@ -91,6 +94,8 @@ class Kubernetes(KubernetesApi):
             f"--tls-private-key-file={self.server_key}",
             f"--client-ca-file={self.ca}",
             "--authorization-mode=Node,RBAC",
+            "--allow-privileged",
+            *self._gate_flags,
             f"--service-account-key-file={self.server_certificate}",
             "--service-account-issuer=https://bench",
             f"--service-account-signing-key-file={self.server_key}",
@@ -116,18 +121,24 @@ class Kubernetes(KubernetesApi):
     def start_node(self) -> None:
         """Start containerd and the kubelet, which are enough for pods that use no Services."""
         host = self.host
-        host.write("cni/pods.conflist", json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [BRIDGE]}))
+        network = {"cniVersion": "0.4.0", "name": "pods", "plugins": self.cni_plugins}
+        host.write("cni/pods.conflist", json.dumps(network))
         runtime = host.write("containerd.toml", CONTAINERD.format(directory=host.directory))
         host.start("containerd", "containerd", "--config", runtime)
         host.wait_for(host.path(CONTAINERD_SOCKET).exists, "containerd listens")
-        kubelet = KUBELET | {"authentication": {"x509": {"clientCAFile": self.ca}}}
+        kubelet = self.kubelet_settings | {"authentication": {"x509": {"clientCAFile": self.ca}}}
         host.start(
             "kubelet",
             "kubelet",
             *self._node_flags,
+            *self._gate_flags,
             f"--node-ip={ADDRESS}",
             *("--config", host.write("kubelet.json", json.dumps(kubelet))),
         )
+
+    @property
+    def _gate_flags(self) -> list[str]:
+        return [f"--feature-gates={gate}=true" for gate in self.feature_gates]
 
     @property
     def _node_flags(self) -> tuple[str, ...]:

@@ -99,6 +99,11 @@ class Cluster:
     def get(self, path: str) -> Response:
         return self.request("GET", path)
 
+    def read(self, target: str) -> tuple[int, str]:
+        """Return the status code and the text of a response that is not JSON, such as a log."""
+        response = self._send("GET", target, None, self._headers)
+        return response.status, response.read().decode(errors="backslashreplace")
+
     def merge(self, path: str, patch: Json) -> Response:
         return self.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
