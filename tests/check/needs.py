@@ -69,6 +69,14 @@ NEEDS = {
     "minio": Need("type minio", "put conda-forge's minio-server on the PATH"),
     "sshd": Need("type sshd", "put conda-forge's openssh on the PATH"),
     "kube-apiserver": Need("type kube-apiserver", "put conda-forge's kubernetes-server on the PATH"),
+    "kubelet": Need(
+        "type kube-apiserver kube-controller-manager kube-scheduler kubelet /usr/lib/cni/bridge",
+        "put conda-forge's kubernetes-server on the PATH, and install Debian's containernetworking-plugins",
+    ),
+    "containerd2": Need(
+        "PATH=.tools/containerd/usr/bin:$PATH containerd --version | grep -v ' v\\?1\\.'",
+        "run scripts/setup --dev on Debian, or put containerd 2 on the PATH",
+    ),
     "helm4": Need(
         "type kubectl && helm version --short | grep ^v4",
         "put conda-forge's kubernetes-client and kubernetes-helm 4 on the PATH",

@@ -137,6 +137,14 @@ _ALL = (
         lock="apiserver",
         whole_core=True,
     ),
+    Suite(
+        "kubelet",
+        "The same generated pods under the kubelet and under the agent",
+        (f"{_DIFFERENTIAL}.nodes --pods 40",),
+        needs=("root", "kubelet", "containerd2"),
+        budget_min=4,
+        whole_core=True,
+    ),
     Suite("nginx", "Envoy compared with nginx", ("python -m tests.nginx.compare",), budget_min=0.25),
     Suite("docker", "Image builds with docker", (_IMAGES,), {"BUILDER": "docker"}, budget_min=0.25),
     Suite(
@@ -255,6 +263,13 @@ _SOAK = (
         (f"{_DIFFERENTIAL} run --sequences 1000 --seed {SEED}",),
         needs=("root", "kube-apiserver", "helm4"),
         lock="apiserver",
+        whole_core=True,
+    ),
+    Suite(
+        "long-kubelet",
+        "More generated pods under the kubelet and under the agent",
+        (f"{_DIFFERENTIAL}.nodes --pods 200 --seed {SEED}",),
+        needs=("root", "kubelet", "containerd2"),
         whole_core=True,
     ),
     Suite(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import sys
@@ -100,8 +101,8 @@ def main(
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up, as after Ctrl-C
     os.umask(0o022)  # pods report the modes of the files that the tester creates
     prepare_environment([CONTAINERD_2])
-    if " 1." in run("containerd", "--version"):
-        raise click.ClickException("we follow containerd 2: run scripts/setup --suites, or put it first on the PATH")
+    if re.search(r" v?1\.", run("containerd", "--version")):
+        raise click.ClickException("we follow containerd 2: run scripts/setup --dev, or put it first on the PATH")
     directory = Path(tempfile.mkdtemp(prefix="steersman-nodes-"))
     directory.chmod(0o755)  # for runc in a user namespace
     click.echo(f"logs and recordings are in {directory}", err=True)
