@@ -365,8 +365,8 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
 @click.option(
     "--autoscaler-metrics",
     type=click.Path(path_type=Path),
-    help="File with the Prometheus URL and the queries for custom and external metrics (see "
-    "docs/operating/monitoring.md).",
+    help="File with a Prometheus URL and queries that define custom and external metrics (see "
+    "docs/guides/autoscale.md).",
 )
 @click.option(
     "--log-level",

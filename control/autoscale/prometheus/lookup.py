@@ -10,6 +10,7 @@ Every query selects by `promql.series_in`, so neither values nor names come from
 from __future__ import annotations
 
 import asyncio
+import os.path
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -24,6 +25,7 @@ from steersman.selectors import Selector
 # A rate is taken from the last two samples, so that pods follow a load at once, and a new pod's rate is not diluted.
 # This range only has to hold two samples at any usual scrape interval.
 RATE_RANGE: Final = "5m"
+MAX_PATTERN_LENGTH: Final = 4000  # characters; some servers refuse a query of more than 16 KiB
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +43,23 @@ class Scope:
     values: Sequence[str] = ()
 
     def select(self, *terms: str) -> str:
-        """Return the PromQL selector of the scope's series that also match `terms`."""
+        """Return the PromQL selector of the scope's series that also match `terms`.
+
+        Many values are selected by their common prefix, so pass the result to `narrow`.
+        """
         if not self.label:
             return promql.series_in(self.namespace, *terms)
-        within = promql.matcher(self.label, "=~", promql.any_of(self.values))
+        pattern = promql.any_of(self.values)
+        if len(pattern) > MAX_PATTERN_LENGTH:
+            pattern = promql.any_of([os.path.commonprefix(self.values)]) + ".*"
+        within = promql.matcher(self.label, "=~", pattern)
         # The second matcher keeps an empty list of values from matching the series that lack the label.
         return promql.series_in(self.namespace, within, promql.matcher(self.label, "!=", ""), *terms)
+
+    def narrow(self, series: list[Series]) -> list[Series]:
+        """Return the series that are in the scope."""
+        values = set(self.values)
+        return [entry for entry in series if not self.label or entry.labels.get(self.label) in values]
 
 
 class Lookup:
@@ -78,15 +91,16 @@ class Lookup:
             if is_cadvisor:
                 grouping.add("container")
             query = f"sum by ({','.join(sorted(grouping))}) ({query})"
-        series = await self._server.query(query)
+        series = self._scope.narrow(await self._server.query(query))
         if not series:
             raise await self._why_empty(reading, selected)
         return duplicates.without_pod_totals(series) if is_cadvisor else series, targets
 
     async def _targets(self) -> Targets:
         scope = self._scope
-        query = scope.select(_named("up")) if scope.label == "pod" else promql.series_in(scope.namespace, _named("up"))
-        return Targets(await self._server.query(query))
+        if scope.label == "pod":
+            return Targets(scope.narrow(await self._server.query(scope.select(_named("up")))))
+        return Targets(await self._server.query(promql.series_in(scope.namespace, _named("up"))))
 
     async def _reading(self) -> Reading | None:
         relevant = promql.matcher("__name__", "=~", promql.any_of(names.relevant(self._metric)))
@@ -105,18 +119,19 @@ class Lookup:
         """Explain why the scope has no series for the metric."""
         scope = self._scope
         existing = await series_names(self._server, scope.select())
-        nearest = await asyncio.to_thread(names.nearest, self._metric, existing)
+        up = promql.series_in(scope.namespace, _named("up"))
+        scraped = await series_names(self._server, f"{scope.select()} and on (job, instance) {up}")
+        nearest = await asyncio.to_thread(names.nearest, self._metric, existing, scraped)
         hint = f"; the nearest names are {', '.join(nearest)}" if nearest else ""
         if self._metric in existing:
             return StepError(Step.NO_SUCH_NAME, f"{self._metric} only ever grows, so use its rate{hint}")
         failing = [target for target in targets.up if not target.value]
         is_scraped_itself = scope.label in ("", "pod")  # the series of other objects come from any exporter
         if is_scraped_itself and not targets.up:
-            return StepError(
-                Step.NOT_SCRAPED,
-                f'Prometheus does not scrape {scope.subject} (a pod needs the annotation prometheus.io/scrape: "true")'
-                + hint,
+            needs = (
+                'a pod needs the annotation prometheus.io/scrape: "true", and its series the labels namespace and pod'
             )
+            return StepError(Step.NOT_SCRAPED, f"Prometheus does not scrape {scope.subject} ({needs}){hint}")
         if is_scraped_itself and len(failing) == len(targets.up):
             return StepError(Step.SCRAPE_FAILS, f"Prometheus fails to scrape {_describe(failing)}")
         if failing:
@@ -133,9 +148,9 @@ class Lookup:
         return StepError(Step.NO_VALUE, f"the value of {reading.series} is NaN or infinite")
 
 
-async def series_names(server: Server, selector: str) -> Collection[str]:
-    """Return the names of the current series that a selector matches. Raises StepError."""
-    return {series.labels["__name__"] for series in await server.query(f"count by (__name__) ({selector})")}
+async def series_names(server: Server, query: str) -> Collection[str]:
+    """Return the names of the current series in a query's result. Raises StepError."""
+    return {series.labels["__name__"] for series in await server.query(f"count by (__name__) ({query})")}
 
 
 def _named(name: str) -> str:

@@ -20,8 +20,7 @@ PER_SECOND: Final = "_per_second"
 TOTAL: Final = "_total"
 # For each part of a histogram or summary, another part that shows it to be one. A gauge may end in _count too.
 SIBLINGS: Final = {"_count": "_sum", "_sum": "_count", "_bucket": "_count"}
-# Series that describe every pod, and that are suggested only if they resemble the requested name.
-BUILT_IN_PREFIXES: Final = ("container_", "kube_", "pod_", "scrape_", "steersman_")
+SIMILAR: Final = 0.6  # difflib's default cutoff
 MAX_SUGGESTIONS: Final = 3
 MAX_COMPARED_LENGTH: Final = 100  # characters; comparing two names takes quadratic time
 
@@ -82,14 +81,18 @@ def offered(existing: Collection[str], *, aliases: bool) -> set[str]:
     return metrics
 
 
-def nearest(metric: str, existing: Collection[str]) -> list[str]:
-    """Return the available metrics that resemble a name or, if none does, some of the applications' own."""
-    available = sorted(offered(existing, aliases=False))
-    # Compare without the suffixes, which would make all rates resemble each other.
-    by_stem = {_stem(name): name for name in available}
-    if similar := get_close_matches(_stem(metric), by_stem, MAX_SUGGESTIONS):
-        return [by_stem[stem] for stem in similar]
-    return [name for name in available if name != "up" and not name.startswith(BUILT_IN_PREFIXES)][:MAX_SUGGESTIONS]
+def nearest(metric: str, existing: Collection[str], scraped: Collection[str]) -> list[str]:
+    """Return the available metrics that resemble a name or, if none does, the applications' least different ones.
+
+    `scraped` are the existing series that applications export. Hundreds of others describe every pod.
+    """
+    exported = {name for name in scraped if name != "up" and not name.startswith("scrape_")}
+    for series, cutoff in ((exported, SIMILAR), (existing, SIMILAR), (exported, 0.0)):
+        # Compare without the suffixes, which would make all rates resemble each other.
+        by_stem = {_stem(name): name for name in sorted(offered(series, aliases=False))}
+        if similar := get_close_matches(_stem(metric), by_stem, MAX_SUGGESTIONS, cutoff):
+            return [by_stem[stem] for stem in similar]
+    return []
 
 
 def _stem(name: str) -> str:

@@ -66,7 +66,7 @@ def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condit
     if failed.reason == Step.SCRAPE_FAILS:
         text = "set the annotations prometheus.io/port and prometheus.io/path to where the pod serves its metrics"
     elif annotated:
-        text = "make Prometheus scrape the pod: a Prometheus of your own may need a PodMonitor or a scrape job"
+        text = "give your Prometheus a PodMonitor or a scrape job for the pod, which sets the labels namespace and pod"
         ignored = f"Prometheus does not scrape pod {annotated[0].name}, although it is annotated with {SCRAPE}"
         return wrong(state, ignored, advise(text, "steer monitoring status"))
     else:

@@ -26,6 +26,8 @@ GAUGES: dict[str, dict[str, Any]] = {
         "session_count": 8,
         "# TYPE workers_total gauge\nworkers_total": 2,
         "ratio": "NaN",
+        "GPU_UTIL": 11,
+        "lag": "+Inf",
         'container_memory_bytes{container=""}': 30,
         'container_memory_bytes{container="a"}': 10,
         'container_memory_bytes{container="b"}': 20,
@@ -64,6 +66,8 @@ TARGETS: list[tuple[str, dict[str, str]]] = [
     ("web", _target("web-1", "twice", job="services", service="web-headless")),
     ("web", _target("web-1", "twice", job="monitor", instance="web-1")),
     ("web", _target("", "twice", job="endpoints", instance="web-1.twice.test:80")),
+    ("web", _target("web-1", "crowd")),
+    ("web", _target("web-2", "crowd")),
     ("stays", _target("stays", "rollout")),
     ("leaves", _target("leaves", "rollout")),
 ]

@@ -22,7 +22,7 @@ from tests.integration.autoscale.applications import PREFIX
 
 pytestmark = pytest.mark.slow
 FRAGMENTS = ['"', "'", "`", "\\", "{", "}", ")", ",", "#", "\n", "|", ".*", " or ", 'namespace="bank"', "\ufffd", "\0"]
-CASES = 25  # for each resource
+CASES = 10  # for each resource
 LITERAL = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 

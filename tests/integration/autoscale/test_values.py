@@ -24,6 +24,7 @@ SHOP = f"{CUSTOM}/namespaces/shop"
         ("pods/web-1/jobs_per_second", 9),
         ("pods/web-2/jobs", 6),  # two ports
         ("pods/web-1/busy", 1),
+        ("pods/web-1/GPU_UTIL", 11),
         ("pods/web-1/job:busy:ratio", 0.25),
         ("pods/web-1/latency_count_per_second", 4),
         ("pods/web-1/session_count", 8),
@@ -61,6 +62,12 @@ async def test_service_that_no_series_names_adds_up_its_pods(connected):
     assert total(await rest.get(f"{SHOP}/services/*/http_requests")) == 14
 
 
+async def test_service_with_very_many_pods_counts_only_its_own(connected):
+    rest = connected.rest()
+    await publish(rest, "crowd", "large", pods=["web-1", *(f"web-with-a-long-name-{number}" for number in range(900))])
+    assert total(await rest.get(f"{CUSTOM}/namespaces/crowd/services/large/http_requests")) == 7
+
+
 async def test_rate_of_a_vanished_pod_ends_with_it(connected, vanished):
     rest, path = connected.rest(), f"{EXTERNAL}/namespaces/rollout/hits"
     assert len((await rest.get(path)).json["items"]) == 2
@@ -75,7 +82,9 @@ async def test_rate_of_a_vanished_pod_ends_with_it(connected, vanished):
         ("web-1/http_requests_total", "only ever grows, so use its rate; the nearest names are http_requests_per_second"),
         ("web-1/latency_count", "latency_count_per_second"),
         ("web-1/latency_bucket", "only ever grows"),
+        ("web-1/zzz", "the nearest names are"),
         ("web-1/ratio", "NaN"),
+        ("web-1/lag", "infinite"),
         ("web-1/jobs?metricLabelSelector=queue%3Dnone", "matches the selector queue=none"),
         ("broken/jobs", "fails to scrape pod broken at broken.shop.test:80"),
         ("unknown/jobs", "prometheus.io/scrape"),
