@@ -51,7 +51,8 @@ class Scope:
             return promql.series_in(self.namespace, *terms)
         pattern = promql.any_of(self.values)
         if len(pattern) > MAX_PATTERN_LENGTH:
-            pattern = promql.any_of([os.path.commonprefix(self.values)]) + ".*"
+            prefix = os.path.commonprefix(self.values)  # noqa: RUF071 - these are names, not paths
+            pattern = promql.any_of([prefix]) + ".*"
         within = promql.matcher(self.label, "=~", pattern)
         # The second matcher keeps an empty list of values from matching the series that lack the label.
         return promql.series_in(self.namespace, within, promql.matcher(self.label, "!=", ""), *terms)

@@ -22,7 +22,7 @@ from control.autoscale.cluster_sources import ClusterSources
 from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate, tolerances_of
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus.source import Prometheus
-from control.autoscale.proposals import Measurement, Scale, metric_key, source_of
+from control.autoscale.proposals import Measurement, Scale, source_of
 from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
 from control.autoscale.surges import thresholds_of, without_start_ups
 from control.controllers.framework import conditions
@@ -175,10 +175,9 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
 
 def _failed_step(view: View) -> tuple[Condition, ...]:
     """Return the condition for the first metric that Prometheus could not provide, if there is one."""
-    for metric, measurement in zip(view.autoscaler.spec.metrics, view.measured, strict=False):
+    for measurement in view.measured:
         if measurement.step is not None:
-            message = f"unable to get {metric_key(metric)}: {measurement.problem}"
-            return (Condition(steps.CONDITION, False, measurement.step.value, message),)
+            return (Condition(steps.CONDITION, False, measurement.step.value, measurement.problem),)
     return ()
 
 

@@ -61,10 +61,13 @@ def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condit
     if is_own_metric and not any(pod.status.phase == "Running" for pod in exporters):
         remedy = advise("get its pods running", "steer why {}", workload, namespace=autoscaler.namespace)
         return waiting(state, f"{workload} has no running pod to scrape", remedy)
-    if annotated and all(view.seconds_since(pod.status.start_time) < FIRST_SCRAPE_S for pod in annotated):
-        return waiting(state, "Prometheus has not scraped its new pods yet", "wait for the next scrape")
+    are_new = bool(annotated) and all(view.seconds_since(pod.status.start_time) < FIRST_SCRAPE_S for pod in annotated)
     if failed.reason == Step.SCRAPE_FAILS:
         text = "set the annotations prometheus.io/port and prometheus.io/path to where the pod serves its metrics"
+        if are_new:
+            return waiting(state, cause, f"wait if the pod is still starting, or else {text}")
+    elif are_new:
+        return waiting(state, "Prometheus has not scraped the new pods yet", "wait for the next scrape")
     elif annotated:
         text = "give your Prometheus a PodMonitor or a scrape job for the pod, which sets the labels namespace and pod"
         ignored = f"Prometheus does not scrape pod {annotated[0].name}, although it is annotated with {SCRAPE}"

@@ -126,9 +126,16 @@ def test_each_failed_step_has_its_own_remedy(step, fix, command):
     assert fix in answer.fix
 
 
-@pytest.mark.parametrize(("age_s", "state", "fix"), [(10, "waiting", "wait"), (600, "wrong", "PodMonitor")])
-def test_an_annotated_pod_is_not_told_to_add_the_annotation(age_s, state, fix):
-    world = without_metric(Step.NOT_SCRAPED)
+@pytest.mark.parametrize(
+    ("step", "age_s", "state", "fix"),
+    [
+        (Step.NOT_SCRAPED, 10, "waiting", "wait"),
+        (Step.NOT_SCRAPED, 600, "wrong", "PodMonitor"),
+        (Step.SCRAPE_FAILS, 10, "waiting", "prometheus.io/path"),
+    ],
+)
+def test_an_annotated_pod_is_not_told_to_add_the_annotation(step, age_s, state, fix):
+    world = without_metric(step)
     started = rfc3339(world.now - dt.timedelta(seconds=age_s))
     annotated = pod("web-1-a", ready=True, **OWNED)
     annotated["metadata"]["annotations"] = {"prometheus.io/scrape": "true"}
