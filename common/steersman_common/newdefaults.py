@@ -123,7 +123,7 @@ DEFAULTS: Final = {
         "0.6.0",
         KUBELET_RULES,
         "true",
-        "Nodes refuse and confine containers as the kubelet does",
+        "Nodes start, probe, refuse and confine containers as the kubelet does",
         "a container whose subPathExpr has an empty variable gets its whole volume",
     ),
     "volume-trash": Default(

@@ -27,7 +27,7 @@ from dataclasses import replace
 from functools import partial
 
 from node.devices.selection import asks_for_devices
-from node.pods import envfiles, healthcheck, podlogs, sharing, termination
+from node.pods import envfiles, healthcheck, plan, podlogs, sharing, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
@@ -46,6 +46,7 @@ from steersman_common.kubelet.events import Annotations
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.newdefaults import KUBELET_RULES
 
 log = logging.getLogger(__name__)
 
@@ -76,14 +77,16 @@ class ContainerWorker:
         self.spec = spec
         self.local = local
         self.init = init
-        self.running = asyncio.Event()  # set once an instance runs; a sidecar must also pass its startup probe
-        self.starting = asyncio.Lock()  # held while an instance is being started
         self._restart_all = restart_all
         self._host = pod.host
         self._images = ContainerImages(self)
         self._instance: RunningInstance | None = None  # the latest instance that ran
-        self._renewed = ""  # the instance that is being stopped to be replaced
         self._failures = 0  # consecutive failures to start the next instance
+
+    @property
+    def has_started(self) -> bool:
+        """Whether an instance has passed its postStart hook and startup probe."""
+        return self._instance is not None and self._instance.has_started
 
     # --- the loop ---
 
@@ -97,7 +100,7 @@ class ContainerWorker:
         """Run the container until it needs no more restarts or the pod stops. Failures affect only this container."""
         failures = 0
         try:
-            while not self.local.done and (self._ephemeral or not self.pod.local.restarting):
+            while not self.local.done and (self._ephemeral or self.pod.stopping or not self.pod.local.restarting):
                 try:
                     await self._run_instance()
                     failures = 0
@@ -108,11 +111,14 @@ class ContainerWorker:
                         "unexpected error while managing container %s of pod %s", self.spec.name, self.pod.pod.key
                     )
                     self.event("Failed", f"Error: {error}", warning=True)
+                    self.pod.turns.tried(self.spec.name)
                     failures += 1
                     await self._host.sleep(backoff.setup_delay(failures))
         except Stopping:
             if isinstance(self.local.state, Waiting) and self.local.last is not None:
                 self.local.state = self.local.last  # it was waiting to restart, so report its last exit
+        finally:
+            self.pod.turns.tried(self.spec.name)
 
     async def _run_instance(self) -> None:
         """Run one instance from start to exit."""
@@ -134,9 +140,12 @@ class ContainerWorker:
                 adopted = await self._adopt()
                 if adopted is not None:
                     return adopted
+                if self.pod.stopping:
+                    raise Stopping
                 if self._consumed and not self._ephemeral:
                     await sharing.abandon_namespaces(self.pod)
                 while self._stays_exited():
+                    self.pod.turns.tried(self.spec.name)
                     await self.pod.pause(EXITED_PAUSE_S)
                 delay = self._remaining_backoff()
                 if delay > 0:
@@ -256,12 +265,25 @@ class ContainerWorker:
         await self._images.prepare_volumes()
         if self._host.devices is not None and asks_for_devices(self.pod.pod):
             await self.pod.unless_stopping(self._host.devices.prepare(self.pod, spec))
+        await self._wait_for_turn()
+        if self.spec.image != spec.image:
+            return await self._start()
         file_values = await envfiles.values(self)
         if self.local.container_id and not self._ephemeral:
             await sharing.restore_namespaces(self.pod)
         joined = await sharing.wait_for_owners(self.pod, partial(self._set_waiting, "ContainerCreating"))
-        async with self.starting:
+        with self.pod.turns.start_of(spec.name):
             return await self._start_from(spec, image, file_values, joined)
+
+    async def _wait_for_turn(self) -> None:
+        """Wait for the regular containers before this one. Their images are pulled at the same time."""
+        pod, name = self.pod, self.spec.name
+
+        def is_due() -> bool:
+            return not plan.is_held_back(pod.pod, pod.local, name, pod.turns.untried)
+
+        if name in pod.local.containers and not is_due() and self._host.has_default(KUBELET_RULES):
+            await pod.unless_stopping(pod.turns.wait_for(is_due))
 
     async def _start_from(
         self, spec: Container, image: rt.Image, file_values: FileValues, joined: dict[NamespaceKind, Owner]
@@ -341,21 +363,18 @@ class ContainerWorker:
         self._failures = 0
         if not adopted:
             local.ready = False
-            local.started = spec.startup_probe is None and not (spec.lifecycle and spec.lifecycle.post_start)
-        self._instance = RunningInstance(self, container, self.running)
-        return await self._instance.supervise(adopted=adopted)
-
-    async def stop(self, grace: float) -> None:
-        """Stop the running instance, if there is one. The loop continues when it exits."""
-        if self._instance is not None:
-            await self._instance.stop(grace)
+            local.is_post_start_pending = spec.lifecycle is not None and spec.lifecycle.post_start is not None
+            local.started = spec.startup_probe is None and not local.is_post_start_pending
+            local.stop = None
+        self.pod.turns.tried(spec.name)
+        self._instance = RunningInstance(self, container)
+        return await self._instance.supervise()
 
     def renew(self, reason: str) -> None:
         """Restart the running instance regardless of the restart policy. Repeated calls for one instance do nothing."""
-        if self._instance is not None and self._instance.is_running and self._renewed != self.local.container_id:
-            self._renewed = self.local.container_id
+        if self._instance is not None and self._instance.is_running and not self.local.renewing:
             self.local.renewing = True
-            self._instance.stop_soon(None, reason)
+            self._instance.stop(None, reason)
 
     def replace(self, spec: Container) -> bool:
         """Update the spec. Return True if the running instance must be replaced because its image changed."""
@@ -392,7 +411,6 @@ class ContainerWorker:
 
     def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran_s: float) -> None:
         """Record how an instance ended, and whether another will follow."""
-        self.running.clear()
         message = termination.message(self._host, self.spec, self._key(), ended)
         terminated = Terminated(
             exit_code=ended.code,
@@ -408,6 +426,7 @@ class ContainerWorker:
     def _failed_to_start(self, error: rt.RuntimeFailure) -> None:
         """Record a failed start as an exit with the reason StartError, as the kubelet does."""
         self._count_failed_start()
+        self.pod.turns.tried(self.spec.name)
         self.event("Failed", f"Error: {error.message}", warning=True)
         now = rfc3339(self._host.clock.now())
         self.local.container_id = self._key().stem
@@ -425,8 +444,8 @@ class ContainerWorker:
 
     def _record_exit(self, terminated: Terminated, ran_s: float) -> None:
         local = self.local
-        local.state = terminated
-        local.is_restart_pending = False
+        local.state, local.stop = terminated, None
+        local.is_restart_pending = local.is_post_start_pending = False
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
         # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.
         replaced = renewing or (self.pod.local.restarting and not self._ephemeral)
@@ -456,6 +475,7 @@ class ContainerWorker:
         if isinstance(local.state, Terminated):
             local.last = local.state
         local.state = Waiting(reason, message)
+        self.pod.turns.tried(self.spec.name)
         self.pod.changed(urgent=urgent)
 
     def event(self, reason: str, message: str, *, warning: bool = False, annotations: Annotations = None) -> None:

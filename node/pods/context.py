@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeVar
 
 from node.pods.host import PodHost
 from node.pods.startcount import StartCount
+from node.pods.turns import Turns
 from node.runtime import interface as rt
 from steersman.types.core import Container, Pod
 from steersman_common.kubelet.events import Annotations
@@ -31,12 +32,13 @@ class PodContext(Protocol):
     host: PodHost
     sandbox: rt.Sandbox | None
     start_count: StartCount
+    turns: Turns
 
     @property
     def stopping(self) -> bool: ...
-    @property
-    def grace(self) -> float:
-        """Seconds that the containers of a stopping pod have left."""
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Start a task that is cancelled if the worker is abandoned."""
         ...
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
@@ -49,6 +51,10 @@ class PodContext(Protocol):
 
     def changed(self, *, urgent: bool = False) -> None:
         """Save and report the pod's local state."""
+        ...
+
+    def save(self) -> None:
+        """Save a change that the pod's status does not show."""
         ...
 
     def directory(self) -> Path: ...

@@ -1,7 +1,10 @@
-"""Runs a pod's containers in order, and stops them in order.
+"""Gives each of a pod's containers a worker when `plan` says that it is due.
 
-    ┌─► init containers, one by one ─► regular containers ─► ephemeral containers, as they are added
+    ┌─► init containers, one by one ─► regular containers
     └── kill them all ◄── an exit that matches a rule with the action RestartAllContainers (KEP-5532)
+
+Ephemeral containers start as they are added. A container that already runs gets its worker at once, even in a stopping
+pod, because the worker also stops it.
 
 A restart of all containers keeps the sandbox, the address and the volumes. It is recorded in the checkpoint together with
 the exit that caused it, so a restarted agent completes it. Init containers also run again after a reboot of the host.
@@ -12,15 +15,16 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from node.pods import sandbox
+from node.pods import plan, sandbox
 from node.pods.container import ContainerWorker
-from node.pods.context import PodContext, Spawn, Stopping
+from node.pods.context import PodContext, Stopping
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.types.core import Container
 from steersman_common.kubelet import backoff
-from steersman_common.kubelet.phase import default_waiting_state, is_sidecar, outcome
+from steersman_common.kubelet.phase import default_waiting_state, outcome
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.newdefaults import KUBELET_RULES
 
 UNSUPERVISED_CHECK_S = 2.0  # how long a dead container can stay Ready while its pod cannot be set up
 
@@ -28,19 +32,21 @@ UNSUPERVISED_CHECK_S = 2.0  # how long a dead container can stay Ready while its
 class ContainerGroup:
     """The container workers of one pod. `assigned_at` is None for a pod that the previous agent process started."""
 
-    def __init__(self, pod: PodContext, spawn: Spawn, assigned_at: float | None) -> None:
+    def __init__(self, pod: PodContext, assigned_at: float | None) -> None:
         self.workers: dict[str, ContainerWorker] = {}
         self._pod = pod
-        self._spawn = spawn
+        self._is_adopted = assigned_at is None
         self._assigned_at = assigned_at  # set to None once the startup time is being measured
         self._tasks: dict[str, asyncio.Task[None]] = {}  # the workers' tasks
         self._restart = asyncio.Event()
-        self._regular_started = False  # ephemeral containers may start once this is true
+        self._is_set_up = False  # ephemeral containers may start once this is true
 
     async def run(self) -> None:
         """Return when the regular containers have exited for good, or an init container has failed. Raises Stopping."""
         if self._pod.local.sandbox_replaced:
             await self._reset_init_containers()
+        self._is_set_up = True
+        self.start_ephemeral()
         while True:
             if self._pod.local.restarting:
                 await self._reset_all()
@@ -57,16 +63,10 @@ class ContainerGroup:
 
     async def record_exits(self) -> None:
         """Record the end of each container that the checkpoint calls running, but that has exited or is lost."""
-        spec, local = self._pod.pod.spec, self._pod.local
-        for container in (*spec.containers, *spec.init_containers, *spec.ephemeral_containers):
-            state = local.find(container.name)
-            if state is None or not isinstance(state.state, Running):
-                continue
-            if container.name in local.ephemeral:
-                worker = ContainerWorker(self._pod, container, state, init=False, ephemeral=True)
-            else:
-                worker = self._worker(container, init=container.name in local.init)
-            await worker.record_exit()
+        for container in self._specs():
+            state = self._pod.local.find(container.name)
+            if state is not None and isinstance(state.state, Running):
+                await self._worker(container).record_exit()
 
     async def follow_exits(self) -> None:
         """Keep recording the exits of the previous agent's containers, while the pod's setup delays `run`."""
@@ -78,86 +78,79 @@ class ContainerGroup:
     # --- starting ---
 
     async def _run_in_order(self) -> None:
-        with suppress(Stopping):
-            if await self._run_init_containers():
-                await self._run_regular_containers()
-
-    def _worker(self, spec: Container, *, init: bool) -> ContainerWorker:
-        """Create the worker of an init container or a regular container."""
-        pod = self._pod
-        states = pod.local.init if init else pod.local.containers
-        waiting = Waiting("PodInitializing") if init else default_waiting_state(pod.pod)
-        local = states.setdefault(spec.name, ContainerLocal(spec.name, image=spec.image, state=waiting))
-        return ContainerWorker(pod, spec, local, init=init, restart_all=self._restart_all)
-
-    def _start(self, worker: ContainerWorker) -> asyncio.Task[None]:
-        self.workers[worker.spec.name] = worker
-        task = self._tasks[worker.spec.name] = self._spawn(worker.run())
-        return task
-
-    async def _run_init_containers(self) -> bool:
-        """Run the init containers in order, and return whether they succeeded. A sidecar only has to start."""
-        pod = self._pod
-        for index in range(len(pod.pod.spec.init_containers)):
-            spec = pod.pod.spec.init_containers[index]  # it may have changed while the earlier containers ran
-            worker = self._worker(spec, init=True)
-            if is_sidecar(spec):
-                self._start(worker)
-                if not await self._has_running_regular_container():
-                    await pod.unless_stopping(worker.running.wait())
-                continue
-            if not worker.local.done:
-                await asyncio.wait([self._start(worker)])
-            if pod.stopping or not (worker.local.done and worker.local.succeeded):
-                return False
-        return True
-
-    async def _has_running_regular_container(self) -> bool:
-        """Return whether a regular container from the previous agent is still running.
-
-        It must be supervised even if a sidecar cannot start at the moment.
-        """
-        local = self._pod.local
-        with suppress(rt.RuntimeFailure):
-            return bool(local.containers) and any(
-                container.running and container.key.pod_uid == local.uid and container.key.container in local.containers
-                for container in await self._pod.host.runtime.containers()
-            )
-        return False
-
-    async def _run_regular_containers(self) -> None:
-        workers = [self._worker(spec, init=False) for spec in self._pod.pod.spec.containers]
-        tasks = [self._start(worker) for worker in workers if not worker.local.done]
-        if self._assigned_at is not None:
-            self._spawn(self._observe_start(workers, self._assigned_at))
+        pod, local = self._pod, self._pod.local
+        regular = {spec.name for spec in pod.pod.spec.containers}
+        # In an older cluster, a postStart hook may be waiting for a later container.
+        pod.turns.untried = set(regular) if pod.host.has_default(KUBELET_RULES) else set()
+        if self._is_adopted:
+            with suppress(rt.RuntimeFailure):  # the workers try again when they are due
+                await self._adopt_running()
+        while not (pod.stopping or local.restarting or outcome(pod.pod, local)):
+            for spec in plan.due_containers(pod.pod, local):
+                if spec.name not in self._tasks:
+                    self._start(spec)
+            if regular <= self._tasks.keys():
+                break
+            await pod.turns.changed.wait()
+        if self._assigned_at is not None and regular <= self._tasks.keys():
+            pod.spawn(self._observe_start([self.workers[name] for name in regular], self._assigned_at))
             self._assigned_at = None
-        self._regular_started = True
-        self.start_ephemeral()
-        if tasks:
+        if tasks := [task for name, task in self._tasks.items() if name in regular]:
             await asyncio.wait(tasks)  # unlike gather, this does not cancel the workers when it is cancelled
 
+    def _specs(self) -> tuple[Container, ...]:
+        spec = self._pod.pod.spec
+        return (*spec.containers, *spec.init_containers, *spec.ephemeral_containers)
+
+    def _worker(self, spec: Container) -> ContainerWorker:
+        pod, name = self._pod, spec.name
+        if any(name == other.name for other in pod.pod.spec.ephemeral_containers):
+            local = pod.local.ephemeral.setdefault(name, ContainerLocal(name, image=spec.image))
+            return ContainerWorker(pod, spec, local, init=False, ephemeral=True)
+        init = any(name == other.name for other in pod.pod.spec.init_containers)
+        states = pod.local.init if init else pod.local.containers
+        local = states.setdefault(name, ContainerLocal(name, image=spec.image, state=default_waiting_state(pod.pod)))
+        return ContainerWorker(pod, spec, local, init=init, restart_all=self._restart_all)
+
+    def _start(self, spec: Container) -> None:
+        worker = self.workers[spec.name] = self._worker(spec)
+        self._tasks[spec.name] = self._pod.spawn(worker.run())
+
+    async def _running_names(self) -> set[str]:
+        uid, containers = self._pod.local.uid, await self._pod.host.runtime.containers()
+        return {
+            container.key.container for container in containers if container.running and container.key.pod_uid == uid
+        }
+
+    async def _adopt_running(self) -> None:
+        """Start a worker for each container that runs or is recorded as running, and has none."""
+        running = await self._running_names()
+        running.update(state.name for state in self._pod.local.every() if isinstance(state.state, Running))
+        for spec in self._specs():
+            if spec.name in running and spec.name not in self._tasks:
+                self._start(spec)
+
     async def _observe_start(self, workers: list[ContainerWorker], assigned_at: float) -> None:
-        host = self._pod.host
-        with suppress(Stopping):
-            for worker in workers:
-                await self._pod.unless_stopping(worker.running.wait())
+        pod, host = self._pod, self._pod.host
+        await pod.turns.wait_for(lambda: pod.stopping or all(worker.has_started for worker in workers))
+        if all(worker.has_started for worker in workers):
             host.metrics.phase.labels("total").observe(host.clock.monotonic() - assigned_at)
 
     def start_ephemeral(self) -> None:
-        """Start each new ephemeral container once, but not before the regular containers."""
+        """Start each new ephemeral container once, even while the pod's other containers are stuck."""
         pod = self._pod
-        if not self._regular_started or pod.stopping:
+        if not self._is_set_up or pod.stopping:
             return
         for spec in pod.pod.spec.ephemeral_containers:
-            local = pod.local.ephemeral.setdefault(spec.name, ContainerLocal(spec.name, image=spec.image))
-            if spec.name not in self.workers and not local.done:
-                worker = self.workers[spec.name] = ContainerWorker(pod, spec, local, init=False, ephemeral=True)
-                self._tasks[spec.name] = self._spawn(self._run_ephemeral(worker))
+            if spec.name not in self.workers:
+                worker = self.workers[spec.name] = self._worker(spec)
+                self._tasks[spec.name] = pod.spawn(self._run_ephemeral(worker))
 
     async def _run_ephemeral(self, worker: ContainerWorker) -> None:
         pod, failures = self._pod, 0
         with suppress(Stopping):
-            while worker.spec.volume_mounts:  # it may mount volumes that no other container uses
+            # It may mount volumes that no other container uses.
+            while worker.spec.volume_mounts and isinstance(worker.local.state, Waiting):
                 try:
                     await sandbox.set_up_volumes(pod)
                     break
@@ -165,16 +158,19 @@ class ContainerGroup:
                     failures += 1
                     pod.host.events.pod(pod.pod, "FailedMount", str(error), warning=True)
                     await pod.pause(backoff.setup_delay(failures))
-            await worker.run()
+        await worker.run()
 
     # --- starting again ---
 
     async def _reset_init_containers(self) -> None:
         """Make the init containers run again in a new sandbox, if any regular container is going to run in it."""
         pod = self._pod
-        if not await self._has_running_regular_container():
+        running: set[str] = set()
+        with suppress(rt.RuntimeFailure):
+            running = await self._running_names()
+        if running.isdisjoint(pod.local.containers):
             for spec in pod.pod.spec.containers:
-                await self._worker(spec, init=False).record_exit()
+                await self._worker(spec).record_exit()
             if not outcome(pod.pod, pod.local):
                 for container in pod.local.init.values():
                     if container.done and isinstance(container.state, Terminated):
@@ -197,34 +193,29 @@ class ContainerGroup:
         """Kill the init and regular containers, so that the pod can start from its first init container."""
         pod, failures = self._pod, 0
         names = [name for name in self._tasks if name not in pod.local.ephemeral]
+        # A start that is cancelled would finish in the background.
+        await pod.turns.wait_for(lambda: pod.turns.starting.isdisjoint(names))
         for name in names:
-            async with self.workers[name].starting:  # a start that is cancelled would finish in the background
-                self._tasks[name].cancel()
+            self._tasks[name].cancel()
         await asyncio.gather(*(self._tasks.pop(name) for name in names), return_exceptions=True)
         for name in names:
             del self.workers[name]
-        for init, specs in ((False, pod.pod.spec.containers), (True, reversed(pod.pod.spec.init_containers))):
-            for worker in [self._worker(spec, init=init) for spec in specs]:
-                while True:
-                    try:
-                        await pod.unless_stopping(worker.reset())
-                        break
-                    except rt.RuntimeFailure as error:
-                        failures += 1
-                        worker.event("FailedKillPod", f"error killing container: {error}", warning=True)
-                        await pod.pause(backoff.setup_delay(failures))
+        for worker in map(self._worker, (*pod.pod.spec.containers, *reversed(pod.pod.spec.init_containers))):
+            while True:
+                try:
+                    await pod.unless_stopping(worker.reset())
+                    break
+                except rt.RuntimeFailure as error:
+                    failures += 1
+                    worker.event("FailedKillPod", f"error killing container: {error}", warning=True)
+                    await pod.pause(backoff.setup_delay(failures))
         pod.local.restarting = False
         self._restart.clear()
         pod.changed(urgent=True)
 
     # --- stopping ---
 
-    async def stop(self) -> None:
-        """Stop the regular containers, and then the sidecars in reverse order, within the pod's grace period."""
-        sidecars = [spec.name for spec in reversed(self._pod.pod.spec.init_containers) if is_sidecar(spec)]
-        others = [worker for name, worker in self.workers.items() if name not in sidecars]
-        for workers in (others, *([self.workers[name]] for name in sidecars if name in self.workers)):
-            await asyncio.gather(*(worker.stop(self._pod.grace) for worker in workers))
-
     async def wait_until_stopped(self) -> None:
+        """Wait until the containers of a stopping pod have exited. Raises RuntimeFailure."""
+        await self._adopt_running()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)

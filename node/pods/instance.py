@@ -1,7 +1,7 @@
 """Supervises one running instance of a container: its postStart hook, its probes, and the requests to stop it.
 
-A failed hook, a failed probe and a stopping pod all ask the runtime to stop the container. `supervise` returns when the
-runtime reports the exit.
+A failed hook, a failed probe and a stopping pod all record a request to stop, which `killing` carries out. `supervise`
+returns when the runtime reports the exit.
 """
 
 from __future__ import annotations
@@ -10,9 +10,8 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from node.pods import probes
+from node.pods import plan, probes
 from node.pods.context import ContainerContext
-from node.pods.hooks import run_hook
 from node.pods.killing import ContainerKiller
 from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
@@ -20,60 +19,60 @@ from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
 from steersman_common.cancellation import cancel_and_wait
 from steersman_common.kubelet import backoff
-from steersman_common.kubelet.state import Running
+from steersman_common.kubelet.state import GracePeriod, Running, StopProgress
+from steersman_common.newdefaults import KUBELET_RULES
 
 log = logging.getLogger(__name__)
 
-STOP_RETRY_S = 5.0  # the delay between attempts to stop a container after a failed probe or an image change
-
 
 class RunningInstance:
-    """One instance, from its start to its exit. It sets `started` once the postStart hook and startup probe pass."""
+    """One instance, from its start to its exit."""
 
-    def __init__(self, worker: ContainerContext, container: rt.Container, started: asyncio.Event) -> None:
+    def __init__(self, worker: ContainerContext, container: rt.Container) -> None:
+        self.has_started = False  # it has passed its postStart hook and startup probe
         self._worker = worker
         self._pod = worker.pod
         self._host = worker.pod.host
         self._local = worker.local
         self._container = container
-        self._started = started
-        self._target = probes.Target(self._host.runtime, worker.spec, container.id, self._pod.local.ip)
+        self._target = probes.Target(
+            self._host.runtime,
+            worker.spec,
+            container.id,
+            self._pod.local.ip,
+            is_status_enough=not self._host.has_default(KUBELET_RULES),
+        )
         if self._pod.pod.spec.host_network:
             fallback = LoopbackFallback(
                 self._host.clock, self._warn, after_any_failure=not self._local.probed_at_pod_ip
             )
             self._target = replace(self._target, address=self._host.node.ip, fallback=fallback)
-        self._killer = ContainerKiller(self._host, self._target, self._warn)
         self._prober: Prober | None = None
-        self._stops: set[asyncio.Task[None]] = set()
 
     @property
     def is_running(self) -> bool:
         return self._local.container_id == self._container.id and isinstance(self._local.state, Running)
 
-    async def supervise(self, *, adopted: bool) -> rt.Exit:
-        """Run the hook and the probes until the instance exits. An `adopted` instance ran under the previous agent."""
-        ending = asyncio.ensure_future(self._host.exits.wait(self._container.id))
-        starting = asyncio.ensure_future(self._after_start_with_retries(adopted=adopted))
+    async def supervise(self) -> rt.Exit:
+        """Run the hook and the probes until the instance exits, and stop it when that is requested."""
+        tasks = [asyncio.ensure_future(work) for work in (self._after_start_with_retries(), self._stop_on_request())]
         try:
-            if self._pod.stopping:  # the pod began stopping before the agent adopted this instance
-                await self._host.network.wait_until_synced()
-                await self.stop(self._pod.grace)
-            return await ending
+            return await self._host.exits.wait(self._container.id)
         finally:
-            ending.cancel()
+            for task in tasks:
+                task.cancel()
             try:
-                await cancel_and_wait(starting)
+                await asyncio.gather(*map(cancel_and_wait, tasks))
             finally:
                 if self._prober is not None:
                     await self._prober.close()
                     self._prober = None
 
-    async def _after_start_with_retries(self, *, adopted: bool) -> None:
+    async def _after_start_with_retries(self) -> None:
         failures = 0
         while True:
             try:
-                await self._after_start(adopted=adopted)
+                await self._after_start()
                 return
             except Exception:
                 log.exception(
@@ -82,65 +81,75 @@ class RunningInstance:
                 failures += 1
                 await self._host.sleep(backoff.setup_delay(failures))
 
-    async def _after_start(self, *, adopted: bool) -> None:
+    async def _after_start(self) -> None:
         """Run the postStart hook, and then start the probes."""
         spec, local = self._worker.spec, self._local
-        hook = spec.lifecycle.post_start if spec.lifecycle is not None else None
-        if hook is not None and not (adopted and local.started is not None):
-            self._pod.changed()
-            outcome = await run_hook(hook, self._target, self._host)
-            if not outcome.ok:
-                self._warn("FailedPostStartHook", f"PostStartHook failed: {outcome.message}")
-                await self.stop(self._default_grace(), f"FailedPostStartHook: Stopping container {spec.name}")
-                return
-            if spec.startup_probe is None:
-                local.started = True
-        age = (self._host.clock.now() - self._container.started_at).total_seconds()
-        age = max(0.0, age)  # the clock may have been set back
-        self._prober = Prober(resolved_probes(self._host, spec), local, self._target, self._host, self, age)
-        self._prober.start()
+        if local.is_post_start_pending and not await self._passes_post_start():
+            return
+        self._prober = Prober(resolved_probes(self._host, spec), local, self._target, self._host, self, self._age())
+        self._prober.start(is_stopping=self._is_stopping())
         self.changed()
+
+    async def _passes_post_start(self) -> bool:
+        """Run the hook, or run it again if the previous agent did not see it return."""
+        spec, local = self._worker.spec, self._local
+        if local.stop is not None and local.stop != StopProgress():  # the stop no longer waits for the hook
+            return False
+        self._pod.changed()
+        assert spec.lifecycle is not None
+        hook = spec.lifecycle.post_start
+        assert hook is not None
+        if hook.sleep is not None:
+            await self._host.sleep(max(0.0, hook.sleep.get("seconds", 0) - self._age()))
+        elif not (outcome := await probes.notify(hook, self._target, self._warn)).ok:
+            self._warn("FailedPostStartHook", f"PostStartHook failed: {outcome.message}")
+            self.stop(None, f"FailedPostStartHook: Stopping container {spec.name}")
+            return False
+        local.is_post_start_pending = False
+        return True
+
+    def _age(self) -> float:
+        """Return the seconds since the instance started. The clock may have been set back."""
+        return max(0.0, (self._host.clock.now() - self._container.started_at).total_seconds())
 
     def _warn(self, reason: str, message: str) -> None:
         self._worker.event(reason, message, warning=True)
 
     # --- stopping ---
 
-    def _default_grace(self) -> float:
-        return float(self._pod.pod.spec.termination_grace_period_seconds)
+    def _is_stopping(self) -> bool:
+        return self._pod.stopping or self._local.stop is not None
 
-    async def stop(self, grace: float, reason: str = "") -> None:
-        """Stop the instance, if it still runs. A later call can only shorten the grace period."""
+    def stop(self, grace: float | None, reason: str) -> None:
+        """Stop this instance alone, by default with the pod's grace period. A later call can only shorten it."""
         if not self.is_running:
             return
+        seconds = self._pod.pod.spec.termination_grace_period_seconds if grace is None else grace
+        if self._local.stop is None:
+            self._worker.event("Killing", reason)
+            self._local.stop = StopProgress(is_hook_done=seconds <= 0 and not self._pod.stopping)
+        now, progress = self._host.clock.monotonic(), self._local.stop
+        progress.grace = plan.stricter(progress.grace, GracePeriod(now, now + seconds))
+        self._pod.changed()
+
+    async def _stop_on_request(self) -> None:
+        pod, local = self._pod, self._local
+        await pod.turns.wait_for(self._is_stopping)
         if self._prober is not None:
             await self._prober.stopping()
-        if not self._killer.begun and grace > 0:
-            self._worker.event("Killing", reason or f"Stopping container {self._local.name}")
-        await self._killer.kill(grace, self._worker.spec.lifecycle)
-
-    def stop_soon(self, grace: float | None, reason: str) -> None:
-        """Stop the instance in the background, by default with the pod's grace period."""
-        task = asyncio.create_task(self._stop_with_retries(self._default_grace() if grace is None else grace, reason))
-        self._stops.add(task)
-        task.add_done_callback(self._stops.discard)
-
-    async def _stop_with_retries(self, grace: float, reason: str) -> None:
-        while self.is_running:
-            try:
-                await self.stop(grace, reason)
-                return
-            except rt.RuntimeFailure as error:
-                log.warning(
-                    "cannot stop container %s of pod %s, will retry: %s", self._local.name, self._pod.pod.key, error
-                )
-                await self._host.sleep(STOP_RETRY_S)
+        if pod.stopping:
+            # After a network partition, a node learns of a pod's deletion and of its replacement at the same time.
+            # It must route clients to the replacement before it stops the pod.
+            await self._host.network.wait_until_synced()
+        if local.stop is None:
+            self._worker.event("Killing", f"Stopping container {local.name}")
+            local.stop = StopProgress()
+        await ContainerKiller(self._worker, self._target, local.stop).run()
 
     # --- the prober's listener ---
 
     def changed(self) -> None:
-        if self._local.started:
-            self._started.set()
+        self.has_started = bool(self._local.started)
         self._pod.changed(urgent=True)
 
     def probed(self, kind: str, outcome: probes.ProbeResult, seconds: float) -> None:
@@ -156,4 +165,4 @@ class RunningInstance:
         self._warn(reason, f"{kind} probe {verdict}: {outcome.message}")
 
     def kill(self, kind: str, grace: float | None) -> None:
-        self.stop_soon(grace, f"Container {self._local.name} failed {kind.lower()} probe, will be restarted")
+        self.stop(grace, f"Container {self._local.name} failed {kind.lower()} probe, will be restarted")

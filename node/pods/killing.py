@@ -1,102 +1,112 @@
-"""Stops one container instance gracefully, whatever the cause: pod deletion, a failed probe or hook, or a changed image.
+"""Stops one container instance, whatever the cause: a stopping pod, a failed probe or hook, or a changed image.
 
-    preStop hook ─► the container's stop signal ─► SIGKILL
+    preStop hook ─► a sidecar's turn ─► the container's stop signal ─► SIGKILL
 
-All steps share one grace period, as in the kubelet's killContainer. The hook's duration counts against that period,
-but the container always gets two seconds to handle its signal.
+`plan.stop_step` chooses each step. This module performs it, and records it for the next agent.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Awaitable
 
-from node.pods import probes
-from node.pods.hooks import run_hook
-from node.pods.host import PodHost
+from msgspec.structs import astuple
+
+from node.pods import plan, probes
+from node.pods.context import ContainerContext
 from node.runtime import interface as rt
-from steersman.types.core import Lifecycle, LifecycleHandler
+from steersman.types.core import LifecycleHandler
+from steersman_common.kubelet.state import StopProgress
 
 log = logging.getLogger(__name__)
 
-MIN_GRACE_S = 2.0  # the time left for the stop signal after a slow preStop hook, as in the kubelet
 RETRY_S = 1.0  # the retry delay if the runtime fails to stop a container
-
-Warn = Callable[[str, str], None]  # an event's reason and message
+HOOK_RESULT_S = 1.0  # how long after a container's exit its preStop hook may still report a result
 
 
 class ContainerKiller:
-    """Stops one instance. `kill` may be called repeatedly, by several callers; the deadline only moves earlier."""
+    """Carries out the stop that `progress` records."""
 
-    def __init__(self, host: PodHost, target: probes.Target, warn: Warn) -> None:
-        self._host = host
+    def __init__(self, worker: ContainerContext, target: probes.Target, progress: StopProgress) -> None:
+        self._worker = worker
+        self._pod = worker.pod
+        self._host = worker.pod.host
         self._target = target
-        self._warn = warn
-        self._task: asyncio.Task[None] | None = None
-        self._deadline = 0.0  # the end of the grace period, on the monotonic clock
-        self._forced = False  # a caller asked for no grace period
-        self._deadline_moved = asyncio.Event()
-        self._signalled = False
+        self._progress = progress
+        self._saved: object = None
+        self._ended = asyncio.Event()
 
-    @property
-    def begun(self) -> bool:
-        return self._task is not None
+    async def run(self) -> None:
+        """Return when the container is killed. The caller cancels this if it exits earlier."""
+        hook = plan.pre_stop_hook(self._worker.spec)
+        if hook is not None and hook.sleep is None and not self._progress.is_hook_done:
+            self._progress.hook_began_at = None  # the previous agent's request or command ended with it
+        try:
+            while True:
+                try:
+                    return await self._follow_plan(hook)
+                except rt.NotFound:
+                    return None
+                except Exception as error:
+                    log.warning("cannot stop container %s, will retry: %s", self._target.container_id[:12], error)
+                    self._worker.event("FailedKillPod", f"error killing container: {error}", warning=True)
+                    await self._host.sleep(RETRY_S)
+        finally:
+            self._ended.set()
 
-    def _remaining_s(self) -> float:
-        return max(0.0, self._deadline - self._host.clock.monotonic())
+    async def _follow_plan(self, hook: LifecycleHandler | None) -> None:
+        pod, progress, now = self._pod, self._progress, self._host.clock.monotonic
+        while True:
+            step = plan.stop_step(pod.pod, pod.local, self._worker.spec, pod.turns.starting, now())
+            if step.action != "kill":
+                self._save()
+            match step.action:
+                case "run hook":
+                    progress.hook_began_at = now()
+                    if hook is not None and hook.sleep is None:  # the plan itself waits for a sleep
+                        pod.spawn(self._run_hook(hook))
+                case "signal":
+                    progress.ignores_signal = not await self._host.runtime.signal(self._target.container_id)
+                    progress.signalled_at = now()
+                case "wait":
+                    await _first_of(pod.turns.changed.wait(), self._host.sleep(step.until - now()))
+                case "kill":
+                    await self._host.runtime.stop(self._target.container_id, 0.0)
+                    return
 
-    async def kill(self, grace: float, lifecycle: Lifecycle | None) -> None:
-        """Stop the instance within `grace` seconds.
+    def _save(self) -> None:
+        """Write the checkpoint, if the stop has advanced."""
+        state = astuple(self._progress), self._pod.local.stop
+        if state != self._saved:
+            self._saved = state
+            self._pod.save()
 
-        A grace period of 0 kills it immediately, without its preStop hook. Raises RuntimeFailure.
-        """
-        deadline = self._host.clock.monotonic() + grace
-        self._forced = self._forced or grace <= 0
-        if self._task is None or self._task.done():
-            self._deadline = deadline
-            hook = None if lifecycle is None or self._forced else lifecycle.pre_stop
-            self._task = asyncio.create_task(self._kill(hook), name=f"kill {self._target.container_id[:12]}")
-        elif deadline < self._deadline:
-            self._deadline = deadline
-            self._deadline_moved.set()
-            if self._signalled:
-                await self._stop(grace)
-        await asyncio.shield(self._task)
+    async def _run_hook(self, handler: LifecycleHandler) -> None:
+        """Run the preStop hook. As under the kubelet, a hook that is overdue continues until the container exits."""
+        hook = asyncio.ensure_future(probes.notify(handler, self._target, self._warn))
+        try:
+            await _first_of(asyncio.shield(hook), self._wait_for_exit())
+            result = hook.result() if hook.done() else probes.ProbeResult(False, "it did not finish in time")
+        finally:
+            hook.cancel()
+        if not result.ok:
+            self._warn("FailedPreStopHook", f"PreStopHook failed: {result.message}")
+        self._progress.is_hook_done = True
+        self._pod.turns.notify()
 
-    async def _kill(self, hook: LifecycleHandler | None) -> None:
-        if hook is not None:
-            await self._pre_stop(hook)
-        self._signalled = True
-        remaining_s = self._remaining_s()
-        await self._stop(remaining_s if hook is None or self._forced else max(MIN_GRACE_S, remaining_s))
+    async def _wait_for_exit(self) -> None:
+        await self._ended.wait()
+        await self._host.sleep(HOOK_RESULT_S)
 
-    async def _pre_stop(self, handler: LifecycleHandler) -> None:
-        """Run the hook until it finishes, the container exits or the grace period ends."""
-        hook = asyncio.ensure_future(run_hook(handler, self._target, self._host))
-        ended = asyncio.ensure_future(self._host.exits.wait(self._target.container_id))
-        while not hook.done() and not ended.done() and self._remaining_s():
-            self._deadline_moved.clear()
-            timer = asyncio.ensure_future(self._host.sleep(self._remaining_s()))
-            deadline_moved = asyncio.ensure_future(self._deadline_moved.wait())
-            await asyncio.wait({hook, ended, timer, deadline_moved}, return_when=asyncio.FIRST_COMPLETED)
-            timer.cancel()
-            deadline_moved.cancel()
-        if hook.done():
-            error = hook.exception()
-            if error is not None or not hook.result().ok:
-                self._warn("FailedPreStopHook", f"PreStopHook failed: {error or hook.result().message}")
-        hook.cancel()
-        ended.cancel()
+    def _warn(self, reason: str, message: str) -> None:
+        self._worker.event(reason, message, warning=True)
 
-    async def _stop(self, grace: float) -> None:
-        with suppress(rt.NotFound):
-            try:
-                await self._host.runtime.stop(self._target.container_id, grace)
-            except rt.RuntimeFailure as error:
-                if isinstance(error, rt.NotFound):
-                    raise
-                log.warning("cannot stop container %s, will retry: %s", self._target.container_id[:12], error)
-                await self._host.sleep(RETRY_S)
-                await self._host.runtime.stop(self._target.container_id, grace)
+
+async def _first_of(*awaitables: Awaitable[object]) -> None:
+    waiters = [asyncio.ensure_future(awaitable) for awaitable in awaitables]
+    try:
+        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for waiter in waiters:
+            waiter.cancel()

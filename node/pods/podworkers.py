@@ -105,7 +105,8 @@ class PodWorkers(Mapping[str, PodWorker]):
         """Stop every pod, as if none were assigned to this node any more."""
         self._host.assignments.pods.clear()
         self._host.assignments.documents.clear()
-        for uid in list(self._workers):
+        for uid, worker in list(self._workers.items()):
+            worker.stop(0.0, force=True)
             self._execute(Kill(uid, reason))
 
     def _execute(self, action: Action) -> None:
@@ -169,12 +170,12 @@ class PodWorkers(Mapping[str, PodWorker]):
         live = {
             uid: worker.pod
             for uid, worker in self._workers.items()
-            if not worker.torn_down and worker.local.ended is None
+            if not worker.torn_down and not (worker.local.stop is not None and worker.local.stop.is_forced)
         }
         for due in fencing.fence(live, terms, self._host.clock.monotonic()):
             log.warning("pod %s is fenced: %s", live.pop(due.uid).key, due.reason)
             self._host.metrics.fenced.inc()
-            self._workers[due.uid].end("NodeLost", f"The node stopped the pod: {due.reason}", 0.0)
+            self._workers[due.uid].end("NodeLost", f"The node stopped the pod: {due.reason}", 0.0, force=True)
         return fencing.next_deadline(live.values(), terms)
 
     # --- one worker ---
@@ -201,10 +202,8 @@ class PodWorkers(Mapping[str, PodWorker]):
                     self.follow()
                 return
             await self._host.sleep(backoff.setup_delay(failures))
-            failed_worker, worker = worker, PodWorker(self._host, worker.desired, worker.document, worker.local)
+            worker = PodWorker(self._host, worker.desired, worker.document, worker.local)
             self._workers[worker.pod.uid] = worker
-            if failed_worker.stopping:
-                worker.stop(failed_worker.grace)
 
     def _forget_if_gone(self, worker: PodWorker) -> None:
         """Remove a pod's worker, checkpoint and logs, once the pod is torn down and has left the API."""

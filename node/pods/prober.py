@@ -75,15 +75,15 @@ class Prober:
         self._age = age
         self._tasks: list[tuple[str, asyncio.Task[None]]] = []
 
-    def start(self) -> None:
+    def start(self, *, is_stopping: bool) -> None:
         """Start probing. A container without probes counts as started and ready immediately."""
         startup = self._spec.startup_probe
-        if startup is not None and not self._local.started:
+        if startup is None or self._local.started:
+            self._begin(is_stopping=is_stopping)
+        elif not is_stopping:
             self._spawn(STARTUP, startup)
-        else:
-            self._begin()
 
-    def _begin(self) -> None:
+    def _begin(self, *, is_stopping: bool = False) -> None:
         """Mark the container as started, and begin its readiness and liveness probes."""
         self._local.started = True
         if self._local.healthcheck is not None:
@@ -93,7 +93,7 @@ class Prober:
             self._local.ready = True
         else:
             self._spawn(READINESS, self._spec.readiness_probe)
-        if self._spec.liveness_probe is not None:
+        if self._spec.liveness_probe is not None and not is_stopping:
             self._spawn(LIVENESS, self._spec.liveness_probe)
 
     def _spawn(self, kind: str, probe: Probe) -> None:

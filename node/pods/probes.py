@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import ssl
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Protocol
-from urllib.parse import urljoin, urlsplit
 
+from node.pods import httpclient, httprequest
 from node.runtime.interface import Runtime, RuntimeFailure
 from steersman.types.core import (
     Container,
@@ -25,16 +24,12 @@ from steersman.types.core import (
     LifecycleHandler,
     Probe,
 )
-from steersman_common import networkerrors
 from steersman_common.ipfamilies import host_port
 
 log = logging.getLogger(__name__)
 
-MAX_BODY = 10 << 10  # bytes of an answer or output that a probe reads
-MAX_MESSAGE = 1 << 10
+MAX_MESSAGE = 1 << 10  # bytes of a command's output that are kept
 TRIES = 3  # the number of attempts if a probe cannot be run
-MAX_REDIRECTS = 10  # as Go's client
-USER_AGENT = "kube-probe/1.37"  # servers often exempt this user agent from authentication and logging
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +53,7 @@ class ProbeResult:
 
 
 Action = Probe | LifecycleHandler
+Warn = Callable[[str, str], None]  # records an event with a reason and a message
 
 
 class Fallback(Protocol):
@@ -77,6 +73,7 @@ class Target:
     container_id: str
     address: str  # the pod's IP
     fallback: Fallback | None = None
+    is_status_enough: bool = False  # in older clusters, an HTTP response need not be complete
 
 
 def port_number(container: Container, port: IntOrString) -> int:
@@ -108,9 +105,9 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
     return outcome
 
 
-async def notify(hook: Action, target: Target) -> ProbeResult:
+async def notify(hook: LifecycleHandler, target: Target, warn: Warn) -> ProbeResult:
     """Perform a hook's action, without a time limit. An HTTP server may respond with any status."""
-    return await _with_fallback(partial(_run_action, hook, any_status=True), hook, target)
+    return await _with_fallback(partial(_run_hook, hook, warn), hook, target)
 
 
 async def _with_fallback(
@@ -137,11 +134,13 @@ def _port_at_pod_ip(action: Action, container: Container) -> int | None:
 
 
 async def _check(probe: Probe, target: Target) -> ProbeResult:
+    if probe.http_get is not None:
+        return await _result_of(_http_probe(probe, probe.http_get, target))
     try:
         async with asyncio.timeout(max(1, probe.timeout_seconds)):
             if probe.grpc is not None:
                 return await _grpc(probe.grpc, target.address)
-            return await _run_action(probe, target)
+            return await _result_of(_exec_or_connect(probe, target))
     except TimeoutError:
         if probe.exec is not None:
             return ProbeResult(
@@ -150,21 +149,27 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
         return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
 
 
-async def _run_action(action: Action, target: Target, *, any_status: bool = False) -> ProbeResult:
-    """Run the action of a probe or hook, without a time limit.
+async def _run_hook(hook: LifecycleHandler, warn: Warn, target: Target) -> ProbeResult:
+    if hook.http_get is not None:
+        return await _result_of(_http_hook(hook.http_get, target, warn))
+    return await _result_of(_exec_or_connect(hook, target))
 
-    With `any_status`, every HTTP response is a success: a hook is a notification, not a check.
-    """
+
+async def _result_of(attempt: Awaitable[ProbeResult]) -> ProbeResult:
     try:
-        if action.exec is not None:
-            return await _exec(action.exec.command, target)
-        if action.http_get is not None:
-            return await _http(action.http_get, target, any_status=any_status)
-        if action.tcp_socket is not None:
-            port = port_number(target.container, action.tcp_socket.port)
-            return await _tcp(action.tcp_socket.host or target.address, port)
+        return await attempt
+    except httpclient.RequestError as error:
+        return ProbeResult(False, str(error), unreachable=isinstance(error, httpclient.DialError))
     except ValueError as error:
         return ProbeResult(False, str(error), unknown=True)
+
+
+async def _exec_or_connect(action: Action, target: Target) -> ProbeResult:
+    if action.exec is not None:
+        return await _exec(action.exec.command, target)
+    if action.tcp_socket is not None:
+        port = port_number(target.container, action.tcp_socket.port)
+        return await _tcp(action.tcp_socket.host or target.address, port)
     return ProbeResult(True)
 
 
@@ -173,114 +178,51 @@ async def _exec(command: Sequence[str], target: Target) -> ProbeResult:
     try:
         async with await target.runtime.exec(target.container_id, command) as process:
             async for _, data in process.output():
-                output += data[: MAX_BODY - len(output)]
+                output += data[: MAX_MESSAGE - len(output)]
             code = await process.wait()
     except RuntimeFailure as error:
         return ProbeResult(False, error.message, unknown=True)
-    return ProbeResult(code == 0, bytes(output[:MAX_MESSAGE]).decode("utf-8", "replace"))
+    return ProbeResult(code == 0, output.decode("utf-8", "replace"))
 
 
 async def _tcp(host: str, port: int) -> ProbeResult:
     try:
         _, writer = await asyncio.open_connection(host, port)
     except OSError as error:
-        return ProbeResult(False, _dial_error(host, port, error), unreachable=True)
+        return ProbeResult(False, httpclient.dial_error(host, port, error), unreachable=True)
     writer.close()
     return ProbeResult(True)
 
 
-class _DialError(ConnectionError):
-    """No connection could be made."""
+async def _http_probe(probe: Probe, action: HTTPGetAction, target: Target) -> ProbeResult:
+    """Run an HTTP probe. A redirect to another host counts as success, with a warning.
 
-
-def _dial_error(host: str, port: int, error: OSError) -> str:
-    step = "" if isinstance(error, ssl.SSLError) else "connect: "
-    return f"dial tcp {host_port(host, port)}: {step}{networkerrors.describe(error)}"
-
-
-def _unverified_tls_context() -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE  # like the kubelet, do not verify the certificate
-    return context
-
-
-@dataclass(frozen=True, slots=True)
-class _Response:
-    """An HTTP status and, for a redirect, its location and body."""
-
-    status: int
-    location: str = ""
-    body: str = ""
-
-
-async def _http(action: HTTPGetAction, target: Target, *, any_status: bool) -> ProbeResult:
-    """Run an HTTP probe.
-
-    Redirects on the same host are followed. A redirect to another host counts as success, with a warning.
+    As under the kubelet, a response whose body hangs or breaks off neither passes nor counts as a failure.
     """
-    server = host_port(action.host or target.address, port_number(target.container, action.port))
-    url = f"{action.scheme.lower()}://{server}/{action.path.removeprefix('/')}"
-    headers = {header.name.lower(): header.value for header in action.http_headers}
-    for _ in range(MAX_REDIRECTS):
-        try:
-            response = await _get(url, headers)
-        except _DialError as error:
-            return ProbeResult(False, f'Get "{url}": {error}', unreachable=True)
-        except (OSError, EOFError, ValueError) as error:
-            return ProbeResult(False, f'Get "{url}": {networkerrors.describe(error)}')
-        if not 300 <= response.status < 400:
-            succeeded = any_status or 200 <= response.status < 300
-            return ProbeResult(succeeded, f"HTTP probe failed with statuscode: {response.status}")
-        next_url = urljoin(url, response.location)
-        if not response.location or urlsplit(next_url).hostname != urlsplit(url).hostname:
-            return ProbeResult(True, f"Probe terminated redirects, Response body: {response.body}", warning=True)
-        url = next_url
-    return ProbeResult(False, f'Get "{url}": stopped after {MAX_REDIRECTS} redirects')
+    request = httprequest.build(action, _server(action, target), is_hook=False)
+    response = await httpclient.get(request, max(1, probe.timeout_seconds), is_status_enough=target.is_status_enough)
+    if response.body_error and not target.is_status_enough:
+        return ProbeResult(False, response.body_error, unknown=True)
+    if 300 <= response.status < 400:
+        body = response.body.decode(errors="replace")
+        return ProbeResult(True, f"Probe terminated redirects, Response body: {body}", warning=True)
+    return ProbeResult(200 <= response.status < 300, f"HTTP probe failed with statuscode: {response.status}")
 
 
-async def _get(url: str, headers: Mapping[str, str]) -> _Response:
-    """Send one GET request. Raises OSError, ValueError or EOFError if there is no valid response."""
-    parts = urlsplit(url)
-    secure = parts.scheme == "https"
-    host, port = parts.hostname or "", parts.port or (443 if secure else 80)
+async def _http_hook(action: HTTPGetAction, target: Target, warn: Warn) -> ProbeResult:
+    """Run an HTTP hook. It is a notification and not a check, so every response is a success."""
+    request = httprequest.build(action, _server(action, target), is_hook=True)
     try:
-        reader, writer = await asyncio.open_connection(host, port, ssl=_unverified_tls_context() if secure else None)
-    except OSError as error:
-        raise _DialError(_dial_error(host, port, error)) from error
-    default_headers = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
-    target = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
-    lines = [
-        f"GET {target} HTTP/1.1",
-        *(f"{name}: {value}" for name, value in {**default_headers, **headers}.items()),
-        "",
-        "",
-    ]
-    try:
-        writer.write("\r\n".join(lines).encode())
-        words = (await reader.readline()).split(None, 2)
-        if len(words) < 2 or not words[0].startswith(b"HTTP/") or not words[1].isdigit():
-            raise EOFError("EOF")
-        status = int(words[1])
-        return await _redirect(status, reader) if 300 <= status < 400 else _Response(status)
-    finally:
-        writer.close()
+        await httpclient.get(request, None, is_status_enough=target.is_status_enough)
+    except httpclient.NotTLSError:
+        await httpclient.get(request.without_tls(), None, is_status_enough=target.is_status_enough)
+        message = f"request to HTTPS lifecycle hook {request.server} got HTTP response, retry with HTTP succeeded"
+        warn("LifecycleHTTPFallback", message)
+    return ProbeResult(True)
 
 
-async def _redirect(status: int, reader: asyncio.StreamReader) -> _Response:
-    """Read the headers and body of a redirect response."""
-    location, length = "", MAX_BODY
-    while line := (await reader.readline()).strip():
-        name, _, value = line.decode("latin-1").partition(":")
-        if name.lower() == "location":
-            location = value.strip()
-        elif name.lower() == "content-length":
-            length = min(length, int(value))
-    try:
-        body = await reader.readexactly(length)
-    except asyncio.IncompleteReadError as error:
-        body = error.partial
-    return _Response(status, location, body.decode("utf-8", "replace"))
+def _server(action: HTTPGetAction, target: Target) -> str:
+    return host_port(action.host or target.address, port_number(target.container, action.port))
 
 
 async def _grpc(action: GRPCAction, address: str) -> ProbeResult:

@@ -5,7 +5,6 @@ Both operations are idempotent. Each call makes one attempt. After a failure, th
 
 from __future__ import annotations
 
-import asyncio
 import dataclasses
 from pathlib import Path
 from typing import Final
@@ -173,28 +172,18 @@ async def tear_down(context: PodContext) -> None:
 
 
 async def _remove_containers(context: PodContext) -> None:
-    """Stop and remove the containers that have no worker, and record their exits.
-
-    There are such containers if the agent restarted while the pod was stopping. They still get their grace period.
-    """
+    """Remove the containers that the workers have left behind, and record them as ended."""
     host, uid = context.host, context.pod.uid
     leftovers = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
-    if any(container.running for container in leftovers):
-        await host.network.wait_until_synced()
-    results = await asyncio.gather(
-        *(host.runtime.stop(leftover.id, context.grace) for leftover in leftovers), return_exceptions=True
-    )
-    exits = {leftover.id: end for leftover, end in zip(leftovers, results, strict=True) if isinstance(end, rt.Exit)}
     for container in leftovers:
         await host.runtime.remove(container.id)
         host.exits.forget(container.id)
-    unknown = rt.Exit(137, "ContainerStatusUnknown", host.clock.now(), "The container was removed with its pod")
+    now, message = rfc3339(host.clock.now()), "The container was removed with its pod"
     for state in context.local.every():
         state.ready, state.started = state.ready and state.succeeded, False
         if isinstance(state.state, Running):
-            end = exits.get(state.container_id, unknown)
-            finished_at, started_at = rfc3339(end.finished_at), state.state.started_at
             state.state = Terminated(
-                end.code, end.reason, finished_at, started_at, end.message, container_id=state.container_id
+                137, "ContainerStatusUnknown", now, state.state.started_at, message, container_id=state.container_id
             )
+            state.stop, state.is_post_start_pending = None, False
             context.changed(urgent=True)  # the pod's phase must not wait for its volumes

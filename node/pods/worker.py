@@ -29,13 +29,14 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.pods import admission, monitors, podlogs, readdressing, sandbox, sharing, storage, unsupported
+from node.pods import admission, monitors, plan, podlogs, readdressing, sandbox, sharing, storage, unsupported
 from node.pods.context import Stopping
 from node.pods.group import ContainerGroup
 from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize
 from node.pods.startcount import StartCount
+from node.pods.turns import Turns
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
@@ -47,7 +48,7 @@ from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.phase import has_finished, outcome
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.kubelet.state import ContainerLocal, PodLocal
+from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status
 
 log = logging.getLogger(__name__)
@@ -75,17 +76,18 @@ class PodWorker:
         self.torn_down = False  # true once only the pod's checkpoint and logs remain
         self._assigned_at = host.clock.monotonic()
         self._adopted = local is not None
-        self._containers = ContainerGroup(self, self._spawn, None if self._adopted else self._assigned_at)
+        self._containers = ContainerGroup(self, None if self._adopted else self._assigned_at)
+        self.turns = Turns()
         self._stop = asyncio.Event()
+        if self.local.stop is not None:  # the previous worker had begun to stop the pod
+            self._stop.set()
         self._retry_now = asyncio.Event()
         self._range_changed = asyncio.Event()
-        self._grace_deadline = 0.0  # the end of the grace period, by the monotonic clock
-        self._stopping_task: asyncio.Task[None] | None = None
         self._failures = 0
         self.start_count = StartCount(host.metrics, pod)
         self._tasks: set[asyncio.Task[None]] = set()
-        self._refresh = Refresh(self, self._spawn)
-        self._resize = Resize(self, self._spawn)
+        self._refresh = Refresh(self, self.spawn)
+        self._resize = Resize(self, self.spawn)
         self._deadline: asyncio.Task[None] | None = None
 
     # --- changes from outside ---
@@ -93,10 +95,6 @@ class PodWorker:
     @property
     def stopping(self) -> bool:
         return self._stop.is_set()
-
-    @property
-    def grace(self) -> float:
-        return max(0.0, self._grace_deadline - self.host.clock.monotonic())
 
     def update(self, pod: Pod, document: bytes) -> None:
         """Handle a new version of the pod. Often, only its status has changed."""
@@ -145,31 +143,33 @@ class PodWorker:
             self._range_changed.set()
             self._retry_now.set()
 
-    def stop(self, grace: float) -> None:
-        """Stop the pod within `grace` seconds. A later call can only shorten the grace period."""
-        deadline = self.host.clock.monotonic() + grace
-        if self.stopping and deadline >= self._grace_deadline:
+    def stop(self, grace: float, *, force: bool = False) -> None:
+        """Stop the pod with a grace period, which a later call can only shorten. `force` sends SIGKILL at once."""
+        if self.torn_down:
             return
-        self._grace_deadline = deadline
+        now = self.host.clock.monotonic()
+        period = plan.stricter(self.local.stop, GracePeriod(now, now + grace, is_forced=force))
+        if period is self.local.stop:
+            return
+        self.local.stop = period  # saved together with the first step of the stop
         self._stop.set()
+        self.turns.notify()
         self.host.owners.update(self)
         self.host.ports.release(self.pod.uid)
-        if not self.torn_down:
-            self._stopping_task = self._spawn(self._stop_with_retries())
 
-    def end(self, reason: str, message: str, grace: float) -> None:
+    def end(self, reason: str, message: str, grace: float, *, force: bool = False) -> None:
         """Stop the pod on the node's initiative. Its phase becomes Failed."""
+        self.stop(grace, force=force)
         if self.local.ended is None and not self.torn_down:
             self.local.ended = (reason, message)
             self.changed(urgent=True)
-        self.stop(grace)
 
     def _reject(self, reason: str, why: str) -> None:
         """Fail a pod that this node cannot run, without starting it."""
         self._record_warning(reason, why)
         self.end(reason, REJECTED + why, 0.0)
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(work, name=f"pod {self.pod.key}")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -196,9 +196,13 @@ class PodWorker:
         """Save the checkpoint and report the status. If saving fails, containers keep running and it is retried."""
         self._resize.follow()
         self.host.owners.update(self)
+        self.save()
+        self.turns.notify()
+        self.host.report(self.pod.uid, urgent)
+
+    def save(self) -> None:
         if problem := self.host.checkpoint.keep(self.document, self.local):
             self._record_warning("FailedSync", f"Failed to save the pod's checkpoint, will retry: {problem}")
-        self.host.report(self.pod.uid, urgent)
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
         if self.stopping:
@@ -250,14 +254,14 @@ class PodWorker:
                         self._record_warning("SELinuxDisabled", "seLinuxOptions are ignored: the node has no SELinux")
                 self._follow_deadline()
                 if storage.limited(self.pod):
-                    monitor_tasks.append(self._spawn(monitors.enforce_storage_limits(self)))
+                    monitor_tasks.append(self.spawn(monitors.enforce_storage_limits(self)))
                 with suppress(Stopping):
                     await self._prepare()
-                    monitor_tasks.append(self._spawn(self._follow_pod_range()))
+                    monitor_tasks.append(self.spawn(self._follow_pod_range()))
                     if self.host.tokens is not None and projected_tokens(self.pod):
-                        monitor_tasks.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
+                        monitor_tasks.append(self.spawn(monitors.renew_tokens(self, self.host.tokens)))
                     if valid_options_of(self.pod).joins:
-                        monitor_tasks.append(self._spawn(sharing.follow_owners(self, self.renew)))
+                        monitor_tasks.append(self.spawn(sharing.follow_owners(self, self.renew)))
                     await self._containers.run()
         finally:
             for monitor in (*monitor_tasks, *([self._deadline] if self._deadline is not None else ())):
@@ -270,11 +274,11 @@ class PodWorker:
             return False
         with suppress(rt.RuntimeFailure):  # `_prepare` tries again
             await self._containers.record_exits()
-        return not has_finished(self.pod, self.local)
+        return not (has_finished(self.pod, self.local) or (self._adopted and self.stopping))
 
     async def _prepare(self) -> None:
         """Wait until the pod can run containers. Raises Stopping."""
-        exits = self._spawn(self._containers.follow_exits())
+        exits = self.spawn(self._containers.follow_exits())
         try:
             await unsupported.wait_for_features(self, self.document)
             await self._set_up()
@@ -315,7 +319,7 @@ class PodWorker:
             self._deadline.cancel()
             self._deadline = None
         if (seconds := self.pod.spec.active_deadline_seconds) is not None:
-            self._deadline = self._spawn(monitors.enforce_deadline(self, seconds))
+            self._deadline = self.spawn(monitors.enforce_deadline(self, seconds))
 
     async def _set_up(self) -> None:
         """Set up the sandbox, and retry with back-off until that succeeds or the pod is stopped."""
@@ -358,37 +362,13 @@ class PodWorker:
 
     # --- stopping ---
 
-    async def _stop_with_retries(self) -> None:
-        """Stop the containers, and retry until that succeeds, because `run` waits for them to exit."""
-        while True:
-            try:
-                await self._stop_containers()
-                return
-            except Exception as error:
-                log.warning("cannot stop pod %s, will retry: %s", self.pod.key, error)
-                self._record_warning("FailedKillPod", f"error killing pod: {error}")
-                await self.host.sleep(TEARDOWN_RETRY_S)
-
-    async def _stop_containers(self) -> None:
-        """Stop the containers, but update the Service rules first.
-
-        After a network partition, a node learns of a pod's deletion and of its replacement at the same time, and
-        must route clients to the replacement before it stops the pod.
-        """
-        await self.host.network.wait_until_synced()
-        await self._containers.stop()
-
     async def _tear_down(self) -> None:
         """Stop the remaining containers and release the pod's resources, retrying until that succeeds."""
         if not self.stopping:
-            self._grace_deadline = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
-            self._stop.set()
-        self.host.ports.release(self.pod.uid)
+            self.stop(self.pod.spec.termination_grace_period_seconds)
         failures = 0
         while True:
             try:
-                if self._stopping_task is None or self._stopping_task.done():
-                    await self._stop_containers()
                 await self._containers.wait_until_stopped()
                 await sandbox.tear_down(self)
                 break
@@ -399,7 +379,7 @@ class PodWorker:
             except Exception:
                 log.exception("cannot clean up pod %s, will retry", self.pod.key)
                 await self.host.sleep(TEARDOWN_RETRY_S)
-        self.torn_down = True
+        self.torn_down, self.local.stop = True, None
         self.changed(urgent=True)
 
     def remove_logs(self) -> None:

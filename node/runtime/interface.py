@@ -487,6 +487,10 @@ class Runtime(Protocol):
         """Change a running container's resources. Raises NotFound, and RuntimeFailure as `update_sandbox` does."""
         ...
 
+    async def signal(self, container_id: str) -> bool:
+        """Send a container its stop signal. Return False if it is certain to ignore the signal. Raises NotFound."""
+        ...
+
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
         """Stop a container, and return its exit.
 

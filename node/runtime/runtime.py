@@ -204,6 +204,9 @@ class ContainerdRuntime:
     async def start_container(self, spec: ContainerSpec) -> Container:
         return await self._starter.start(spec)
 
+    async def signal(self, container_id: str) -> bool:
+        return await self._containers.signal(container_id)
+
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
         return await self._containers.stop(container_id, grace_seconds, signal)
 

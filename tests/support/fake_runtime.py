@@ -69,6 +69,7 @@ class FakeRuntime:
         self.in_cluster: set[str] = set()  # the names in `registry` that the cluster's own registry has
         self.pulls: list[tuple[str, tuple[RegistryAuth, ...]]] = []
         self.stops: list[tuple[str, float, int | None]] = []  # container, grace, signal
+        self.signalled: list[str] = []  # containers that were sent their stop signal
         self.shown: dict[str, str] = {}  # images by the place where their files are
         self.updates: list[tuple[str, Resources]] = []  # a pod's uid or a container's name, what it may use since
         self.execs: list[tuple[tuple[str, ...], bool, bool, tuple[int, int] | None]] = []  # argv, tty, stdin, size
@@ -221,6 +222,14 @@ class FakeRuntime:
         if not container.running:
             raise NotFound(f"container {container.key.container} has exited")
         self.updates.append((container.key.container, resources))
+
+    async def signal(self, container_id: str) -> bool:
+        self._raise("signal")
+        self._container(container_id)
+        self.signalled.append(container_id)
+        if self.obeys_signals:
+            self.exit(container_id, 128 + signals.SIGTERM)
+        return True
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
         self.stops.append((container_id, grace_seconds, signal))

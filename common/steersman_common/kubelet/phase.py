@@ -59,7 +59,9 @@ def phase(pod: Pod, local: PodLocal) -> str:
     # Agents up to version 0.5.0 reported the outcome while sidecars ran, and a finished pod's phase cannot change.
     if result and (pod.finished or not _could_have_running_containers(pod, local)):
         return result
-    return "Running" if len(_regular_containers_that_ran(pod, local)) == len(pod.spec.containers) else "Pending"
+    ran = _regular_containers_that_ran(pod, local)
+    is_in_first_hook = any(state.is_post_start_pending and state.last is None for state in ran)
+    return "Running" if len(ran) == len(pod.spec.containers) and not is_in_first_hook else "Pending"
 
 
 def has_finished(pod: Pod, local: PodLocal) -> bool:

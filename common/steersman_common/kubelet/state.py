@@ -44,6 +44,24 @@ class ProcessUser(Struct, frozen=True):
     groups: tuple[int, ...] = ()
 
 
+class GracePeriod(Struct, frozen=True):
+    """The time for a stop, on the monotonic clock. That clock restarts only with a reboot, which ends the containers."""
+
+    began_at: float
+    deadline: float
+    is_forced: bool = False  # SIGKILL at once, without hooks or a stop signal
+
+
+class StopProgress(Struct):
+    """How far the stop of one instance has come. Times are on the monotonic clock."""
+
+    grace: GracePeriod | None = None  # None: the instance stops because its pod does
+    hook_began_at: float | None = None
+    is_hook_done: bool = False
+    signalled_at: float | None = None
+    ignores_signal: bool = False
+
+
 class ContainerLocal(Struct):
     """The state of one container across its restarts. Each run of the container is an *instance*.
 
@@ -76,6 +94,8 @@ class ContainerLocal(Struct):
     user: ProcessUser | None = None
     stop_signal: str = ""  # such as SIGTERM
     is_restart_pending: bool = False  # `restart_count` includes an instance that does not exist yet
+    is_post_start_pending: bool = False  # the running instance's postStart hook has not succeeded
+    stop: StopProgress | None = None  # set while the running instance is being stopped
 
     @property
     def succeeded(self) -> bool:
@@ -130,6 +150,7 @@ class PodLocal(Struct):
     devices: PodDevices = field(default_factory=dict)  # from device plug-ins
     unsupported: str = ""  # why the pod is held back: it needs a feature that Steersman lacks
     readdressed: bool = False  # the pod has a new address, and running containers may still have the old one
+    stop: GracePeriod | None = None  # set until a stopping pod is torn down
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

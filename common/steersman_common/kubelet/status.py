@@ -166,7 +166,7 @@ def _container_status(
         local = ContainerLocal(container.name, image=container.image, state=default)
     document: Document = {
         "name": container.name,
-        "state": _state(local.state, max_message),
+        "state": _state(default if local.is_post_start_pending else local.state, max_message),
         "lastState": _state(local.last, max_message),
     }
     document |= {

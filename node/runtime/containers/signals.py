@@ -34,6 +34,27 @@ def canonical_name(name: str) -> str:
     return next((known.name for known in signal.Signals if known == number), "")
 
 
+def is_ignored(pid: int, number: int) -> bool:
+    """Whether a process is certain to do nothing about a signal, as `sleep` does when it is a container's PID 1.
+
+    The kernel discards a signal to PID 1 that is neither caught nor blocked. Init programs such as tini block it and call
+    sigtimedwait, which hides the block. So only a single thread that sleeps in another call counts.
+    """
+    process = Path(f"/proc/{pid}")
+    try:
+        before = (process / "wchan").read_text()
+        lines = (process / "status").read_text(errors="replace").splitlines()
+        sleeps_in = (process / "wchan").read_text()
+    except OSError:
+        return False
+    if number < 1 or sleeps_in != before or sleeps_in in ("", "0") or "sigtimedwait" in sleeps_in:
+        return False
+    status = {name: value.split() for name, _, value in (line.partition(":") for line in lines)}
+    is_init = status.get("NSpid", [])[-1:] == ["1"]
+    noticed = int(status["SigCgt"][0], 16) | int(status["SigBlk"][0], 16)
+    return is_init and status["Threads"] == ["1"] and not noticed >> (number - 1) & 1
+
+
 def send(pid: int, container_id: str, number: int) -> bool:
     """Signal a process if its cgroup shows that it still belongs to the container. Return whether it was signalled."""
     try:

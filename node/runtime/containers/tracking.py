@@ -185,6 +185,14 @@ class Containers:
 
     # --- stopping and removing ------------------------------------------------------------------------------------
 
+    async def signal(self, container_id: str) -> bool:
+        entry = self._entry(container_id)
+        if entry.exited.is_set():
+            return True
+        is_ignored = signals.is_ignored(entry.container.pid, entry.stop_signal)
+        await self._kill(entry, entry.stop_signal)
+        return not is_ignored
+
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
         entry = self._entry(container_id)
         if grace_seconds > 0 and not entry.exited.is_set():

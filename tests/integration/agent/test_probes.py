@@ -67,7 +67,7 @@ async def test_a_refused_connection_counts_as_unreachable(kind: str) -> None:
         (b"HTTP/1.1 200 OK\r\n\r\n", True, ""),
         (b"HTTP/1.0 200\r\n\r\n", True, ""),
         (b"HTTP/1.1 404 Not Found\r\n\r\n", False, "HTTP probe failed with statuscode: 404"),
-        (b"nonsense\r\n", False, "EOF"),
+        (b"nonsense\r\n", False, "malformed HTTP response"),
         (b"", False, "EOF"),
     ],
 )
@@ -79,7 +79,7 @@ async def test_an_http_answer_below_400_is_well(answer: bytes, ok: bool, message
     assert outcome.ok is ok
     assert ok or message in outcome.message
     assert requests[0].startswith(b"GET /ok HTTP/1.1\r\n")
-    assert b"x-probe: 1\r\n" in requests[0]
+    assert b"X-Probe: 1\r\n" in requests[0]
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ async def test_a_hook_has_reached_a_server_that_answers_whatever_it_says() -> No
     for answer, ok in ((b"HTTP/1.1 404 Not Found\r\n\r\n", True), (b"", False)):
         async with server([answer], []) as port:
             hook = LifecycleHandler.from_dict({"httpGet": {"port": port}})
-            assert (await notify(hook, target())).ok is ok
+            assert (await notify(hook, target(), print)).ok is ok
 
 
 async def test_a_closed_port_is_reported_as_the_kubelet_does() -> None:

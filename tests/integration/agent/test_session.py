@@ -93,7 +93,7 @@ async def test_a_graceful_deletion_ends_when_the_agent_has_nothing_left(plane: A
     await until(lambda: gone(plane, "web"), "web gone")
     assert await host.runtime.containers() == []
     assert host.network.attached == {}
-    assert host.runtime.stops[0][1] > 3
+    assert (len(host.runtime.signalled), host.runtime.stops) == (1, [])
     await until(lambda: not host.agent.parts.workers)
     assert not any((host.data / "pods").iterdir())
 

@@ -42,7 +42,7 @@ async def test_pods_go_on_under_their_addresses_and_nothing_is_started_or_stoppe
     node.pod_cidr = node.checkpoint.load_network().pod_cidr
     workers = await node.restart()
     assert await node.runtime.containers() == before
-    assert node.runtime.stops == []
+    assert node.runtime.stops == node.runtime.signalled == []
     for uid, record in found.items():
         status = workers[uid].status()
         assert status["phase"] == ("Succeeded" if record.local.name.startswith("once") else "Running")

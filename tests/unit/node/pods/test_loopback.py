@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from node.pods import probes
-from node.pods.probes import ProbeResult
+from node.pods import httpclient
+from node.pods.httprequest import Request
 from tests.unit.node.conftest import make_pod, settle
 
 NODE_IP, LOOPBACK = "172.29.0.101", "127.0.0.1"
@@ -20,18 +20,18 @@ class Listeners:
         self.healthy: dict[str, bool] = {}
         self.received: list[tuple[str, str]] = []
 
-    async def get(self, action: Any, target: probes.Target, **_: Any) -> ProbeResult:
-        address = action.host or target.address
+    async def get(self, request: Request, *_: Any, **__: Any) -> httpclient.Response:
+        address = request.hostname
         if address not in self.healthy:
-            return ProbeResult(False, f"{address} refused", unreachable=True)
-        self.received.append((address, action.path))
-        return ProbeResult(self.healthy[address])
+            raise httpclient.DialError(f"{address} refused")
+        self.received.append((address, request.target))
+        return httpclient.Response(200 if self.healthy[address] else 500)
 
 
 @pytest.fixture
 def listeners(monkeypatch: pytest.MonkeyPatch) -> Listeners:
     listeners = Listeners()
-    monkeypatch.setattr(probes, "_http", listeners.get)
+    monkeypatch.setattr(httpclient, "get", listeners.get)
     return listeners
 
 

@@ -29,15 +29,14 @@ def condition(worker: PodWorker, kind: str) -> str:
 @pytest.fixture
 def may_stop(node: Node, monkeypatch: pytest.MonkeyPatch) -> asyncio.Event:
     """Containers that are told to stop keep running until this event is set, and then exit with 0."""
-    event, stop = asyncio.Event(), node.runtime.stop
+    event = asyncio.Event()
 
-    async def stop_slowly(container_id: str, *arguments: Any) -> Any:
+    async def stop_slowly(container_id: str) -> bool:
         await event.wait()
-        if any(container.id == container_id and container.running for container in await node.runtime.containers()):
-            node.runtime.exit(container_id, 0)
-        return await stop(container_id, *arguments)
+        node.runtime.exit(container_id, 0)
+        return True
 
-    monkeypatch.setattr(node.runtime, "stop", stop_slowly)
+    monkeypatch.setattr(node.runtime, "signal", stop_slowly)
     return event
 
 

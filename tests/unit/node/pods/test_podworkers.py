@@ -43,7 +43,7 @@ async def test_a_pod_waits_for_the_end_of_the_one_of_its_name_that_was_deleted_b
     node: Any, workers: PodWorkers, pod: Any
 ) -> None:
     await assign(node, workers, pod("db-0", metadata={"uid": "first"}))
-    node.runtime.fail("stop", RuntimeFailure(RUNTIME_UNAVAILABLE, "away"), times=4)
+    node.runtime.fail("signal", RuntimeFailure(RUNTIME_UNAVAILABLE, "away"), times=4)
     await assign(node, workers, pod("db-0", metadata={"uid": "second"}))
     await node.time.advance(1)
     assert await uids(node) == ["first"]

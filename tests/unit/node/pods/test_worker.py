@@ -263,7 +263,7 @@ async def test_deletion_stops_within_the_grace_and_reports_that_nothing_is_left(
     deleting = {"deletionTimestamp": "2026-01-01T00:00:30Z", "deletionGracePeriodSeconds": 30}
     await node.update(worker, {**document, "metadata": {**document["metadata"], **deleting}})
     assert worker.terminated
-    assert node.runtime.stops[0][1] == 30.0
+    assert (len(node.runtime.signalled), node.runtime.stops) == (1, [])
     assert main(worker.status())["state"]["terminated"]["exitCode"] == 143
     assert await node.runtime.containers() == []
     assert node.network.attached == {}
@@ -274,12 +274,14 @@ async def test_the_pre_stop_hook_runs_before_the_signal_and_only_within_the_grac
     hook = {"preStop": {"sleep": {"seconds": 60}}}
     document = pod(containers=[{"name": "main", "image": "busybox", "lifecycle": hook}])
     worker = await node.start(document)
+    node.runtime.obeys_signals = False
     worker.stop(20.0)
     await node.time.advance(19)
-    assert node.runtime.stops == []
+    assert node.runtime.signalled == []
     await node.time.advance(2)
+    assert (len(node.runtime.signalled), node.runtime.stops) == (1, [])
+    await node.time.advance(1)
     assert worker.torn_down
-    assert node.runtime.stops[0][1] == 2.0
 
 
 async def test_a_stopping_container_is_asked_only_whether_it_still_takes_requests(node: Any, pod: Any) -> None:
@@ -304,7 +306,7 @@ async def test_a_forced_stop_overtakes_a_graceful_one(node: Any, pod: Any) -> No
     worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", "lifecycle": hook}]))
     worker.stop(30.0)
     await node.time.advance(1)
-    worker.stop(0.0)
+    worker.stop(0.0, force=True)
     await node.time.advance(0)
     assert worker.torn_down
     assert main(worker.status())["state"]["terminated"]["exitCode"] == 137
@@ -509,7 +511,7 @@ async def test_the_pre_stop_hook_runs_whatever_ends_a_container(node: Any, pod: 
         )
     await node.time.advance(1)
     assert "bye" in commands
-    assert node.runtime.stops[0][1] == 30.0
+    assert node.runtime.signalled
     assert main(worker.status())["restartCount"] >= 1
 
 
@@ -601,7 +603,7 @@ async def test_a_container_that_fails_its_probe_is_ended_though_the_runtime_is_a
     node.runtime.on_exec = lambda _c, _argv: (1, b"", b"")
     probe = {"exec": {"command": ["x"]}, "periodSeconds": 1, "failureThreshold": 1, "initialDelaySeconds": 1}
     worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", "livenessProbe": probe}]))
-    node.runtime.fail("stop", RuntimeFailure(RUNTIME_UNAVAILABLE, "away"), times=4)
+    node.runtime.fail("signal", RuntimeFailure(RUNTIME_UNAVAILABLE, "away"), times=4)
     await node.time.advance(2)
     assert main(worker.status())["restartCount"] == 0
     await node.time.advance(11)

@@ -98,7 +98,7 @@ async def test_a_pod_gets_the_shortest_of_its_own_the_nodes_and_loginds_period(
     host = Host(node, max_delay_s=max_delay_s)
     host.reported = False
     await host.announce(True)
-    assert web.grace == pytest.approx(grace_s)
+    assert web.local.stop.deadline - node.time.clock.monotonic() == pytest.approx(grace_s)
     assert bool(node.messages("GracefulShutdownProblem")) == (max_delay_s == 25)
     await node.time.advance(grace_s + 7)
     assert not host.locked, "an unreachable control plane does not hold up the shutdown"
