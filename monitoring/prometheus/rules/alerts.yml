@@ -11,15 +11,23 @@
 #   command    the command that finds the cause
 #
 # An `unless` leaves out a symptom while its cause has an alert. recording.yml defines the stranded and suppressed pods.
+#
+# A failed scrape makes its target's series stale at once, which would end an alert or restart its timer. So rules read
+# scraped series with last_over_time(…[1m]). Series that are really gone also stay for that minute.
+# Rules name the job of metrics that applications may export too, such as a second kube-state-metrics.
 groups:
   - name: control-plane
     rules:
       # If no member is scraped although the API answers, the fault is in the monitoring: SteersmanMembersNotScraped.
       - alert: SteersmanNoLeader
         expr: |
-          max(steersman_raft_is_leader) == 0 unless max(steersman_raft_has_leader) == 1
-          or absent(steersman_raft_is_leader) unless on () up{job="kube-state-metrics"} == 1
-        for: 30s
+          absent(steersman_raft_is_leader == 1 or steersman_raft_has_leader == 1)
+          and on () (
+            steersman_raft_is_leader == 0
+            or last_over_time(steersman_raft_has_leader[1m]) == 0
+            or up{job="kube-state-metrics"} == 0
+          )
+        for: 45s
         labels: &cluster
           severity: critical
           rank: "1"
@@ -31,12 +39,27 @@ groups:
             Writes fail and no pods are rescheduled. Run `steer cluster status` to find the unreachable members, and start them
             until a majority is running. If their disks are lost, restore a snapshot.
 
+      # The leader of the latest term decides. If the host is a node too, KubeNodeNotReady reports it.
       - alert: SteersmanMemberDown
-        expr: max by (member) (steersman_raft_member_reachable == 0 and on (instance) steersman_raft_is_leader == 1) == 0
-        for: 1m
+        expr: |
+          max by (member) (
+            last_over_time(steersman_raft_member_reachable[1m])
+            and on (instance)
+              topk(1, last_over_time(steersman_raft_term[1m]) and max_over_time(steersman_raft_is_leader[1m]) == 1)
+          ) == 0
+          unless on () max(steersman_raft_has_leader) == 0
+          unless on (member) (
+            label_join(
+              min_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0,
+              "member", "", "node"
+            )
+            unless on (member) ALERTS{alertname="SteersmanMemberDown", alertstate="firing"}
+          )
+        for: 45s
         labels:
           severity: critical
           rank: "1"
+          host: "{{ $labels.member }}"
           object: "member/{{ $labels.member }}"
           command: steer cluster status
         annotations:
@@ -92,8 +115,9 @@ groups:
             Every write waits for the disks of a majority of members, and a slow leader can lose its leadership. Look for other
             processes that write to this disk, or move the log to a faster disk.
 
+      # Each restart of a member explains one election.
       - alert: SteersmanLeaderChanges
-        expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3
+        expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3 + scalar(cluster:members_started:count15m)
         labels: {<<: *cluster, severity: warning}
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times within 15 minutes"
@@ -102,7 +126,8 @@ groups:
             packet loss.
 
       - alert: SteersmanMemberBehind
-        expr: scalar(max(steersman_raft_commit_index)) - steersman_raft_applied_index > 5000
+        expr: |
+          scalar(max(last_over_time(steersman_raft_commit_index[1m]))) - last_over_time(steersman_raft_applied_index[1m]) > 5000
         for: 5m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -112,7 +137,7 @@ groups:
             disk, CPU or network is too slow. Check its log.
 
       - alert: SteersmanStoreFull
-        expr: steersman_store_live_bytes > steersman_store_quota_bytes
+        expr: last_over_time(steersman_store_live_bytes[1m]) > last_over_time(steersman_store_quota_bytes[1m])
         labels: *cluster
         annotations:
           summary: "The store is full and rejects new objects"
@@ -121,7 +146,7 @@ groups:
             dashboard shows the size of the store.
 
       - alert: SteersmanStoreNearQuota
-        expr: max(steersman_store_live_bytes / steersman_store_quota_bytes) > 0.8
+        expr: max(last_over_time(steersman_store_live_bytes[1m]) / last_over_time(steersman_store_quota_bytes[1m])) > 0.8
         for: 5m
         labels: {<<: *cluster, severity: warning}
         annotations:
@@ -133,8 +158,9 @@ groups:
       # A member saves its first snapshot a minute after its start.
       - alert: SteersmanSnapshotTooOld
         expr: |
-          time() - steersman_snapshot_last_success_timestamp_seconds > 2 * steersman_snapshot_interval_seconds
-          unless on (instance) time() - process_start_time_seconds < 180
+          time() - last_over_time(steersman_snapshot_last_success_timestamp_seconds[1m])
+          > 2 * last_over_time(steersman_snapshot_interval_seconds[1m])
+          unless on (instance) time() - last_over_time(process_start_time_seconds{job="apiserver"}[1m]) < 180
         for: 15m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -144,8 +170,8 @@ groups:
 
       - alert: SteersmanBackupTooOld
         expr: |
-          time() - (max(steersman_backup_last_success_timestamp_seconds) != 0) > 36 * 3600
-          unless max(steersman_backup_schedule_deadline_timestamp_seconds) != 0
+          time() - (max(last_over_time(steersman_backup_last_success_timestamp_seconds[1m])) != 0) > 36 * 3600
+          unless max(last_over_time(steersman_backup_schedule_deadline_timestamp_seconds[1m])) != 0
         labels: &backups
           severity: warning
           rank: "3"
@@ -159,8 +185,8 @@ groups:
 
       - alert: SteersmanScheduledBackupOverdue
         expr: |
-          time() - (max(steersman_backup_schedule_deadline_timestamp_seconds) != 0) > 0
-          unless max(steersman_backup_schedule_failing) == 1
+          time() - (max(last_over_time(steersman_backup_schedule_deadline_timestamp_seconds[1m])) != 0) > 0
+          unless max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
         for: 15m
         labels: *backups
         annotations:
@@ -170,7 +196,7 @@ groups:
 
       # The first two retries come within 6 minutes.
       - alert: SteersmanScheduledBackupFailing
-        expr: max(steersman_backup_schedule_failing) == 1
+        expr: max(last_over_time(steersman_backup_schedule_failing[1m])) == 1
         for: 10m
         labels: *backups
         annotations:
@@ -180,7 +206,8 @@ groups:
             `steer backup schedule status` shows the error.
 
       - alert: SteersmanBackupNotConsistent
-        expr: max by (namespace, persistentvolumeclaim) (steersman_persistentvolumeclaim_live_backup) == 1
+        expr: |
+          max by (namespace, persistentvolumeclaim) (last_over_time(steersman_persistentvolumeclaim_live_backup[1m])) == 1
         for: 5m
         labels:
           severity: warning
@@ -196,8 +223,9 @@ groups:
       # A new cluster has a day for its first backup.
       - alert: SteersmanNoBackup
         expr: |
-          max(steersman_backup_last_success_timestamp_seconds) == 0
-          unless on () time() - kube_namespace_created{namespace="kube-system"} < 86400
+          max(last_over_time(steersman_backup_last_success_timestamp_seconds[1m])) == 0
+          unless on ()
+            time() - last_over_time(kube_namespace_created{job="kube-state-metrics", namespace="kube-system"}[1m]) < 86400
         for: 15m
         labels: {<<: *backups, severity: info}
         annotations:
@@ -207,8 +235,8 @@ groups:
 
       - alert: SteersmanCertificateExpiring
         expr: |
-          steersman_certificate_expiration_seconds{certificate="member"} - time() < 30 * 86400
-          or kubelet_certificate_manager_client_expiration_seconds - time() < 2 * 86400
+          last_over_time(steersman_certificate_expiration_seconds{certificate="member"}[1m]) - time() < 30 * 86400
+          or last_over_time(kubelet_certificate_manager_client_expiration_seconds{job="kubelet"}[1m]) - time() < 2 * 86400
         labels:
           severity: warning
           rank: "6"
@@ -224,8 +252,10 @@ groups:
       # Renewal is due when a third of the lifetime is left, so a short-lived certificate alerts only after that.
       - alert: SteersmanIngressCertificateExpiring
         expr: |
-          max by (namespace, secret) (steersman_ingress_certificate_expiration_seconds) - time()
-          < clamp_max(max by (namespace, secret) (steersman_ingress_certificate_lifetime_seconds) / 4, 21 * 86400)
+          max by (namespace, secret) (last_over_time(steersman_ingress_certificate_expiration_seconds[1m])) - time()
+          < clamp_max(
+            max by (namespace, secret) (last_over_time(steersman_ingress_certificate_lifetime_seconds[1m])) / 4, 21 * 86400
+          )
         labels:
           severity: warning
           rank: "6"
@@ -238,7 +268,7 @@ groups:
             automatically, look for the error with `steer events -n {{ $labels.namespace }}`. Otherwise replace it.
 
       - alert: SteersmanAuthorityExpiring
-        expr: min(steersman_certificate_expiration_seconds{certificate="ca"}) - time() < 180 * 86400
+        expr: min(last_over_time(steersman_certificate_expiration_seconds{certificate="ca"}[1m])) - time() < 180 * 86400
         labels:
           severity: warning
           rank: "6"
@@ -253,7 +283,9 @@ groups:
       # The histogram leaves out certificates that last a week or less. SteersmanCertificateExpiring covers the nodes'.
       - alert: KubeClientCertificateExpiration
         expr: |
-          histogram_quantile(0.01, sum by (le) (rate(apiserver_client_certificate_expiration_seconds_bucket[5m]))) < 7 * 86400
+          histogram_quantile(
+            0.01, sum by (le) (rate(apiserver_client_certificate_expiration_seconds_bucket{job="apiserver"}[5m]))
+          ) < 7 * 86400
         for: 5m
         labels:
           severity: warning
@@ -269,8 +301,8 @@ groups:
       - alert: KubeAPIErrors
         expr: |
           cluster:apiserver_request_errors:ratio_rate5m > 0.05
-          unless sum(rate(apiserver_request_total{code=~"5..", verb!="CONNECT"}[1m])) == 0
-          unless on () ALERTS{alertname="SteersmanNoLeader"}
+          unless sum(rate(apiserver_request_total{job="apiserver", code=~"5..", verb!="CONNECT"}[1m])) == 0
+          unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
         for: 5m
         labels: {<<: *cluster, severity: warning}
         annotations:
@@ -278,8 +310,19 @@ groups:
           description: >-
             Check the members' logs for the errors. Writes fail when there is no leader or the store exceeds its quota.
 
+      # Calls fail for some seconds when a pod's node dies. That alone is no alert.
       - alert: KubeWebhookFailing
-        expr: sum by (name) (increase(apiserver_admission_webhook_rejection_count{error_type="calling_webhook_error"}[10m])) > 0
+        expr: |
+          sum by (name) (
+            increase(apiserver_admission_webhook_rejection_count{job="apiserver", error_type="calling_webhook_error"}[10m])
+          ) > 0
+          unless (
+            sum by (name) (
+              increase(apiserver_admission_webhook_rejection_count{job="apiserver", error_type="calling_webhook_error"}[1m])
+            ) == 0
+            and on () changes(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[15m]) > 0
+          )
+        for: 2m
         labels:
           severity: critical
           rank: "1"
@@ -293,7 +336,7 @@ groups:
             without it.
 
       - alert: SteersmanClockJumped
-        expr: steersman_clock_jump_seconds != 0
+        expr: last_over_time(steersman_clock_jump_seconds[1m]) != 0
         for: 1m
         labels: {<<: *member, severity: warning}
         annotations:
@@ -312,12 +355,19 @@ groups:
 
   - name: nodes
     rules:
+      # The last value counts only while scrapes fail, so that a deleted node has no alert.
       - alert: KubeNodeNotReady
-        expr: kube_node_status_condition{condition="Ready", status="true"} == 0
-        for: 1m
-        labels: &node
+        expr: |
+          (
+            kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}
+            or last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m])
+              and on (job) up == 0
+          ) == 0
+        for: 45s
+        labels:
           severity: critical
           rank: "2"
+          host: "{{ $labels.node }}"
           object: "node/{{ $labels.node }}"
           command: "steer why node/{{ $labels.node }}"
         annotations:
@@ -329,16 +379,24 @@ groups:
       - alert: SteersmanNodeDiskFillingUp
         expr: node_path:disk_used:ratio > 0.85
         for: 1m
-        labels: {<<: *node, severity: warning}
+        labels: &node
+          severity: warning
+          rank: "2"
+          object: "node/{{ $labels.node }}"
+          command: "steer why node/{{ $labels.node }}"
         annotations:
           summary: "The disk of {{ $labels.path }} on node {{ $labels.node }} is {{ $value | humanizePercentage }} full"
           description: >-
             By default, the node evicts pods at 90 %. Before that, it erases trashed volumes early. Delete data, move claims to
             another node with `steer volume move`, or enlarge the disk.
 
+      # An agent reports this only when it is back, so the outage may have had its alert already.
       - alert: SteersmanPodsFenced
-        expr: increase(steersman_node_fenced_pods_total[10m]) > 0
-        labels: {<<: *node, severity: warning}
+        expr: |
+          increase(steersman_node_fenced_pods_total[10m]) > 0
+          unless on (node) label_join(last_over_time(ALERTS{host!="", alertstate="firing"}[15m]), "node", "", "host")
+          unless on () last_over_time(ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}[15m])
+        labels: *node
         annotations:
           summary: "Node {{ $labels.node }} lost the control plane and stopped its fenced pods"
           description: >-
@@ -347,7 +405,7 @@ groups:
 
       - alert: SteersmanServicesStale
         expr: increase(steersman_proxy_sync_failures_total[10m]) > 0
-        labels: *node
+        labels: {<<: *node, severity: critical}
         annotations:
           summary: "Service rules cannot be updated on {{ $labels.node }}"
           description: >-
@@ -357,16 +415,19 @@ groups:
       - alert: NodeMemoryHigh
         expr: node:memory_utilization:ratio > 0.9
         for: 10m
-        labels: {<<: *node, severity: warning}
+        labels: *node
         annotations:
           summary: "Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
           description: >-
             The kernel may soon OOM-kill containers. Move pods to other nodes, set missing memory limits, or add a node.
 
       - alert: KubeNodePressure
-        expr: kube_node_status_condition{condition=~"(Memory|Disk|PID)Pressure",status="true"} == 1
+        expr: |
+          last_over_time(
+            kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
+          ) == 1
         for: 1m
-        labels: {<<: *node, severity: warning}
+        labels: *node
         annotations:
           summary: "Node {{ $labels.node }} has {{ $labels.condition }}"
           description: >-
@@ -374,9 +435,9 @@ groups:
 
       - alert: SteersmanAgentReconnects
         expr: |
-          increase(steersman_node_sessions_total[15m]) > 5
-          unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanLeaderChanges"}
-        labels: {<<: *node, severity: warning}
+          increase(steersman_node_sessions_total[15m]) > 5 + scalar(cluster:members_started:count15m)
+          unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanLeaderChanges", alertstate="firing"}
+        labels: *node
         annotations:
           summary: "The agent of {{ $labels.node }} keeps reconnecting to the control plane"
           description: >-
@@ -389,18 +450,25 @@ groups:
       - alert: ContainerOOMKilled
         expr: |
           group by (namespace, pod, container) (
-            increase(container_oom_events_total{container!=""}[10m]) > 0 and on (namespace, pod) kube_pod_info
+            increase(container_oom_events_total{job="kubelet", container!=""}[10m]) > 0
+            and on (namespace, pod) last_over_time(kube_pod_info{job="kube-state-metrics"}[1m])
             or (
-              kube_pod_container_status_last_terminated_reason{reason="OOMKilled"}
-              and ignoring (reason) time() - kube_pod_container_status_last_terminated_timestamp < 600
+              last_over_time(kube_pod_container_status_last_terminated_reason{job="kube-state-metrics", reason="OOMKilled"}[1m])
+              and ignoring (reason)
+                time() - last_over_time(kube_pod_container_status_last_terminated_timestamp{job="kube-state-metrics"}[1m]) < 600
             )
             or (
-              kube_pod_init_container_status_last_terminated_reason{reason="OOMKilled"}
-              and ignoring (reason) time() - kube_pod_init_container_status_last_terminated_timestamp < 600
+              last_over_time(
+                kube_pod_init_container_status_last_terminated_reason{job="kube-state-metrics", reason="OOMKilled"}[1m]
+              )
+              and ignoring (reason)
+                time() - last_over_time(
+                  kube_pod_init_container_status_last_terminated_timestamp{job="kube-state-metrics"}[1m]
+                ) < 600
             )
             or (
-              kube_pod_container_status_terminated_reason{reason="OOMKilled"}
-              and on (namespace, pod) time() - kube_pod_completion_time < 600
+              last_over_time(kube_pod_container_status_terminated_reason{job="kube-state-metrics", reason="OOMKilled"}[1m])
+              and on (namespace, pod) time() - last_over_time(kube_pod_completion_time{job="kube-state-metrics"}[1m]) < 600
             )
           )
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
@@ -420,13 +488,16 @@ groups:
       - alert: KubePodCrashLooping
         expr: |
           (
-            max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m])
-            or max_over_time(kube_pod_init_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m])
+            max_over_time(kube_pod_container_status_waiting_reason{job="kube-state-metrics", reason="CrashLoopBackOff"}[5m])
+            or max_over_time(
+              kube_pod_init_container_status_waiting_reason{job="kube-state-metrics", reason="CrashLoopBackOff"}[5m]
+            )
           )
-          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          and on (namespace, pod)
+            last_over_time(kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"}[1m]) == 1
           unless on (namespace, pod) (
-            min_over_time(kube_pod_status_ready{condition="true"}[2m]) == 1
-            unless on (namespace, pod) increase(kube_pod_container_status_restarts_total[30m]) > 5
+            min_over_time(kube_pod_status_ready{job="kube-state-metrics", condition="true"}[2m]) == 1
+            unless on (namespace, pod) increase(kube_pod_container_status_restarts_total{job="kube-state-metrics"}[30m]) > 5
           )
           unless on (namespace, pod, container) ALERTS{alertname="ContainerOOMKilled"}
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
@@ -441,9 +512,15 @@ groups:
       - alert: KubeImagePull
         expr: |
           group by (namespace, pod, container) (
-            max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
+            max_over_time(
+              kube_pod_container_status_waiting_reason{
+                job="kube-state-metrics", reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"
+              }[5m]
+            )
             or max_over_time(
-              kube_pod_init_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m]
+              kube_pod_init_container_status_waiting_reason{
+                job="kube-state-metrics", reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"
+              }[5m]
             )
           )
           and on (namespace, pod) namespace_pod:kube_pod_info:not_ready
@@ -458,8 +535,8 @@ groups:
 
       - alert: KubePodPending
         expr: |
-          max by (namespace, pod) (kube_pod_status_phase{phase="Pending"}) == 1
-          unless on (namespace, pod) time() - kube_pod_created < 60
+          max by (namespace, pod) (last_over_time(kube_pod_status_phase{job="kube-state-metrics", phase="Pending"}[1m])) == 1
+          unless on (namespace, pod) time() - last_over_time(kube_pod_created{job="kube-state-metrics"}[1m]) < 60
           unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
         for: 9m
@@ -472,11 +549,11 @@ groups:
 
       - alert: KubePodNotReady
         expr: |
-          max by (namespace, pod) (kube_pod_status_phase{phase="Running"}) == 1
-          and on (namespace, pod) kube_pod_status_ready{condition="true"} == 0
-          unless on (namespace, pod) time() - kube_pod_created < 60
-          unless on (namespace, pod) kube_pod_info{created_by_kind="Job"}
-          unless on (namespace, pod) kube_pod_deletion_timestamp > time()
+          max by (namespace, pod) (last_over_time(kube_pod_status_phase{job="kube-state-metrics", phase="Running"}[1m])) == 1
+          and on (namespace, pod) last_over_time(kube_pod_status_ready{job="kube-state-metrics", condition="true"}[1m]) == 0
+          unless on (namespace, pod) time() - last_over_time(kube_pod_created{job="kube-state-metrics"}[1m]) < 60
+          unless on (namespace, pod) last_over_time(kube_pod_info{job="kube-state-metrics", created_by_kind="Job"}[1m])
+          unless on (namespace, pod) last_over_time(kube_pod_deletion_timestamp{job="kube-state-metrics"}[1m]) > time()
           unless on (namespace, pod) ALERTS{alertname=~"ContainerOOMKilled|KubePodCrashLooping|KubeImagePull"}
           unless on (namespace, pod) namespace_pod:kube_pod_info:suppressed
         for: 15m
@@ -515,10 +592,16 @@ groups:
           label_replace(
             envoy_cluster:cancelled_requests:rate1m
             unless envoy_cluster:cancelled_requests:rate1m
-              <= 0.05 * sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_total[1m])),
+              <= 0.05 * sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_total{job="envoy"}[1m])),
             "namespace", "$1", "envoy_cluster_name", "([^/]+)/.*"
           ) > 0
-          unless on (namespace) namespace_workload:kube_pod_info:stranded{workload_type!="daemonset"}
+          unless on (envoy_cluster_name) (
+            label_replace(
+              label_replace(envoy_cluster:cancelled_requests:rate1m, "namespace", "$1", "envoy_cluster_name", "([^/]+)/.*"),
+              "service", "$1", "envoy_cluster_name", "[^/]+/([^_]+).*"
+            )
+            and on (namespace, service) namespace_service:kube_pod_info:stranded
+          )
         for: 2m
         labels:
           severity: critical
@@ -531,11 +614,10 @@ groups:
             Clients give up while the proxy waits for a connection. Look for a NetworkPolicy that drops the traffic, or for a
             network fault between the nodes.
 
-      # No metric says which Services select a pod that has no address yet, so the namespace stands in for them.
       - alert: KubeServiceWithoutBackends
         expr: |
-          kube_endpoint_address_available == 0
-          unless on (namespace) namespace_workload:kube_pod_info:stranded{workload_type!="daemonset"}
+          last_over_time(kube_endpoint_address_available{job="kube-state-metrics"}[1m]) == 0
+          unless on (namespace, endpoint) label_join(namespace_service:kube_pod_info:stranded, "endpoint", "", "service")
         for: 5m
         labels:
           severity: warning
@@ -551,8 +633,9 @@ groups:
       # A rollout that makes progress may take any time.
       - alert: KubeDeploymentReplicasMismatch
         expr: |
-          kube_deployment_spec_replicas > kube_deployment_status_replicas_available
-          unless changes(kube_deployment_status_replicas_updated[5m]) > 0
+          last_over_time(kube_deployment_spec_replicas{job="kube-state-metrics"}[1m])
+          > last_over_time(kube_deployment_status_replicas_available{job="kube-state-metrics"}[1m])
+          unless changes(kube_deployment_status_replicas_updated{job="kube-state-metrics"}[5m]) > 0
           unless on (namespace, deployment)
           label_join(namespace_workload:kube_pod_info:stranded{workload_type="deployment"}, "deployment", "", "workload")
         for: 10m
@@ -568,9 +651,12 @@ groups:
 
       - alert: KubeDeploymentRolloutStuck
         expr: |
-          kube_deployment_status_condition{condition="Progressing", status="false"} == 1
+          last_over_time(
+            kube_deployment_status_condition{job="kube-state-metrics", condition="Progressing", status="false"}[1m]
+          ) == 1
           unless on (namespace, deployment)
           label_join(namespace_workload:kube_pod_info:stranded{workload_type="deployment"}, "deployment", "", "workload")
+        for: 5m
         labels: *deployment
         annotations:
           summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} is not progressing"
@@ -581,11 +667,15 @@ groups:
       # A CronJob keeps its last failed Job, which no longer matters after a later success.
       - alert: KubeJobFailed
         expr: |
-          kube_job_failed{condition="true"} > 0
+          last_over_time(kube_job_failed{job="kube-state-metrics", condition="true"}[1m]) > 0
           unless on (namespace, job_name) (
-            label_join(kube_job_owner{owner_kind="CronJob"}, "cronjob", "", "owner_name")
-            * on (namespace, job_name) group_left () max by (namespace, job_name) (kube_job_created)
-            < on (namespace, cronjob) group_left () max by (namespace, cronjob) (kube_cronjob_status_last_successful_time)
+            label_join(
+              last_over_time(kube_job_owner{job="kube-state-metrics", owner_kind="CronJob"}[1m]), "cronjob", "", "owner_name"
+            )
+            * on (namespace, job_name) group_left ()
+              max by (namespace, job_name) (last_over_time(kube_job_created{job="kube-state-metrics"}[1m]))
+            < on (namespace, cronjob) group_left ()
+              max by (namespace, cronjob) (last_over_time(kube_cronjob_status_last_successful_time{job="kube-state-metrics"}[1m]))
           )
         labels:
           severity: warning
@@ -599,9 +689,14 @@ groups:
 
       - alert: KubeHpaNotScaling
         expr: |
-          kube_horizontalpodautoscaler_status_condition{condition="ScalingActive", status="false"} == 1
+          last_over_time(
+            kube_horizontalpodautoscaler_status_condition{job="kube-state-metrics", condition="ScalingActive", status="false"}[1m]
+          ) == 1
           unless on (namespace, horizontalpodautoscaler) (
-            label_join(kube_horizontalpodautoscaler_info, "workload", "", "scaletargetref_name")
+            label_join(
+              last_over_time(kube_horizontalpodautoscaler_info{job="kube-state-metrics"}[1m]),
+              "workload", "", "scaletargetref_name"
+            )
             and on (namespace, workload) namespace_workload:kube_pod_info:stranded
           )
         for: 5m
@@ -613,16 +708,19 @@ groups:
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} cannot get its metrics"
           description: >-
-            The replica count stays unchanged. `steer describe hpa` shows which metric is missing. Resource metrics need
-            requests on the pods. Other metrics need a rule in the `--autoscaler-metrics` file.
+            The replica count stays unchanged. `steer why` says which metric is missing, and why. Resource metrics need
+            requests on the pods.
 
       - alert: SteersmanUsageUnknown
         expr: |
-          max by (node) (kube_node_status_condition{condition="Ready", status="true"}) == 1
-          unless on (node) steersman_usage_age_seconds
-          unless on () ALERTS{alertname=~"SteersmanNoLeader|SteersmanMembersNotScraped"}
+          max by (node) (
+            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m])
+          ) == 1
+          unless on (node) last_over_time(steersman_usage_age_seconds[1m])
+          unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
+          unless on () ALERTS{alertname="SteersmanMembersNotScraped"}
         for: 2m
-        labels: {<<: *node, severity: warning}
+        labels: *node
         annotations:
           summary: "Node {{ $labels.node }} is Ready but reports no usage metrics"
           description: >-
@@ -631,10 +729,12 @@ groups:
 
       - alert: KubeHpaMaxedOut
         expr: |
-          kube_horizontalpodautoscaler_status_current_replicas == kube_horizontalpodautoscaler_spec_max_replicas
-          and kube_horizontalpodautoscaler_spec_max_replicas > kube_horizontalpodautoscaler_spec_min_replicas
+          last_over_time(kube_horizontalpodautoscaler_status_current_replicas{job="kube-state-metrics"}[1m])
+          == last_over_time(kube_horizontalpodautoscaler_spec_max_replicas{job="kube-state-metrics"}[1m])
+          and last_over_time(kube_horizontalpodautoscaler_spec_max_replicas{job="kube-state-metrics"}[1m])
+          > last_over_time(kube_horizontalpodautoscaler_spec_min_replicas{job="kube-state-metrics"}[1m])
         for: 15m
-        labels: *autoscaler
+        labels: {<<: *autoscaler, severity: info}
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} is at its maximum"
           description: >-
@@ -643,14 +743,17 @@ groups:
       # A claim that waits for its first pod has no problem.
       - alert: KubePersistentVolumeClaimPending
         expr: |
-          kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1
+          last_over_time(kube_persistentvolumeclaim_status_phase{job="kube-state-metrics", phase="Pending"}[1m]) == 1
           unless on (namespace, persistentvolumeclaim) (
-            kube_persistentvolumeclaim_info
-            and on (storageclass) kube_storageclass_info{volume_binding_mode="WaitForFirstConsumer"}
-            unless on (namespace, persistentvolumeclaim) kube_pod_spec_volumes_persistentvolumeclaims_info
+            last_over_time(kube_persistentvolumeclaim_info{job="kube-state-metrics"}[1m])
+            and on (storageclass)
+              last_over_time(kube_storageclass_info{job="kube-state-metrics", volume_binding_mode="WaitForFirstConsumer"}[1m])
+            unless on (namespace, persistentvolumeclaim)
+              last_over_time(kube_pod_spec_volumes_persistentvolumeclaims_info{job="kube-state-metrics"}[1m])
           )
           unless on (namespace, persistentvolumeclaim) (
-            kube_pod_spec_volumes_persistentvolumeclaims_info and on (namespace, pod) namespace_pod:kube_pod_info:stranded
+            last_over_time(kube_pod_spec_volumes_persistentvolumeclaims_info{job="kube-state-metrics"}[1m])
+            and on (namespace, pod) namespace_pod:kube_pod_info:stranded
           )
         for: 15m
         labels: &claim
@@ -667,9 +770,11 @@ groups:
       - alert: KubePersistentVolumeFillingUp
         expr: |
           min by (namespace, persistentvolumeclaim) (
-            kubelet_volume_stats_available_bytes / (kubelet_volume_stats_capacity_bytes > 0) < 0.1
+            last_over_time(kubelet_volume_stats_available_bytes{job="kubelet"}[1m])
+            / (last_over_time(kubelet_volume_stats_capacity_bytes{job="kubelet"}[1m]) > 0) < 0.1
             unless (
-              kubelet_volume_stats_used_bytes / kubelet_volume_stats_capacity_bytes < 0.9
+              last_over_time(kubelet_volume_stats_used_bytes{job="kubelet"}[1m])
+              / last_over_time(kubelet_volume_stats_capacity_bytes{job="kubelet"}[1m]) < 0.9
               and on (node) node_path:disk_used:ratio > 0.85
             )
           )
@@ -682,7 +787,10 @@ groups:
 
       - alert: KubePersistentVolumeInodesFillingUp
         expr: |
-          min by (namespace, persistentvolumeclaim) (kubelet_volume_stats_inodes_free / (kubelet_volume_stats_inodes > 0)) < 0.1
+          min by (namespace, persistentvolumeclaim) (
+            last_over_time(kubelet_volume_stats_inodes_free{job="kubelet"}[1m])
+            / (last_over_time(kubelet_volume_stats_inodes{job="kubelet"}[1m]) > 0)
+          ) < 0.1
           unless on (namespace, persistentvolumeclaim) namespace_persistentvolumeclaim:access_mode:read_only
         for: 1m
         labels: *claim
@@ -692,7 +800,8 @@ groups:
 
       - alert: KubeQuotaAlmostFull
         expr: |
-          kube_resourcequota{type="used"} / ignoring (type) (kube_resourcequota{type="hard"} > 0) > 0.9
+          last_over_time(kube_resourcequota{job="kube-state-metrics", type="used"}[1m])
+          / ignoring (type) (last_over_time(kube_resourcequota{job="kube-state-metrics", type="hard"}[1m]) > 0) > 0.9
         for: 15m
         labels:
           severity: info
@@ -707,8 +816,12 @@ groups:
 
       - alert: CPUThrottlingHigh
         expr: |
-          sum by (namespace, pod, container) (increase(container_cpu_cfs_throttled_periods_total{container!=""}[5m]))
-          / sum by (namespace, pod, container) (increase(container_cpu_cfs_periods_total{container!=""}[5m])) > 0.25
+          sum by (namespace, pod, container) (
+            increase(container_cpu_cfs_throttled_periods_total{job="kubelet", container!=""}[5m])
+          )
+          / sum by (namespace, pod, container) (
+            increase(container_cpu_cfs_periods_total{job="kubelet", container!=""}[5m])
+          ) > 0.25
         for: 15m
         labels: {<<: *pod, severity: info}
         annotations:
@@ -720,7 +833,7 @@ groups:
   - name: monitoring
     rules:
       - alert: SteersmanMembersNotScraped
-        expr: absent(steersman_raft_is_leader) and on () up{job="kube-state-metrics"} == 1
+        expr: absent_over_time(steersman_raft_is_leader[1m]) and on () max_over_time(up{job="kube-state-metrics"}[1m]) == 1
         for: 2m
         labels:
           severity: warning
@@ -737,11 +850,13 @@ groups:
       - alert: TargetDown
         expr: |
           up == 0
-          unless on (node) kube_node_status_condition{condition="Ready", status="true"} == 0
-          unless (up{metrics_path!="/metrics"} and on (node) up{job="kubelet", metrics_path="/metrics"} == 0)
+          unless on (node)
+            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
+          unless on (member_name) label_join(ALERTS{host!=""}, "member_name", "", "host")
+          unless (up{metrics_path!="/metrics"} and on (node) max_over_time(up{job="kubelet", metrics_path="/metrics"}[1m]) == 0)
           unless on (namespace, pod) namespace_pod:kube_pod_info:not_ready
           unless (up{job="apiserver"} and on () ALERTS{alertname="SteersmanMembersNotScraped"})
-          unless on () ALERTS{alertname="SteersmanNoLeader"}
+          unless on () ALERTS{alertname="SteersmanNoLeader", alertstate="firing"}
         for: 2m
         labels:
           severity: warning

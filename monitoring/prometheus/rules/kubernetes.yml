@@ -5,42 +5,42 @@ groups:
       - record: node_namespace_pod_container:container_cpu_usage_seconds_total:sum_rate5m
         expr: >-
           sum by (node, namespace, pod, container)
-          (rate(container_cpu_usage_seconds_total{metrics_path="/metrics/cadvisor", container!=""}[5m]))
+          (rate(container_cpu_usage_seconds_total{job="kubelet", metrics_path="/metrics/cadvisor", container!=""}[5m]))
       # Earlier versions of the dashboards use this one.
       - record: node_namespace_pod_container:container_cpu_usage_seconds_total:sum_irate
         expr: >-
           sum by (node, namespace, pod, container)
-          (irate(container_cpu_usage_seconds_total{metrics_path="/metrics/cadvisor", container!=""}[1m]))
+          (irate(container_cpu_usage_seconds_total{job="kubelet", metrics_path="/metrics/cadvisor", container!=""}[1m]))
       - record: node_namespace_pod_container:container_memory_working_set_bytes
         expr: >-
           max by (node, namespace, pod, container)
-          (container_memory_working_set_bytes{metrics_path="/metrics/cadvisor", container!=""})
+          (container_memory_working_set_bytes{job="kubelet", metrics_path="/metrics/cadvisor", container!=""})
       - record: node_namespace_pod_container:container_memory_rss
-        expr: max by (node, namespace, pod, container) (container_memory_rss{container!=""})
+        expr: max by (node, namespace, pod, container) (container_memory_rss{job="kubelet", container!=""})
       - record: node_namespace_pod_container:container_memory_cache
-        expr: max by (node, namespace, pod, container) (container_memory_cache{container!=""})
+        expr: max by (node, namespace, pod, container) (container_memory_cache{job="kubelet", container!=""})
       - record: node_namespace_pod_container:container_memory_swap
-        expr: max by (node, namespace, pod, container) (container_memory_swap{container!=""})
+        expr: max by (node, namespace, pod, container) (container_memory_swap{job="kubelet", container!=""})
 
   # Finished pods reserve nothing.
   - name: kubernetes-reservations
     rules:
       - record: cluster:namespace:pod_cpu:active:kube_pod_container_resource_requests
         expr: >-
-          kube_pod_container_resource_requests{resource="cpu"}
-          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          kube_pod_container_resource_requests{job="kube-state-metrics", resource="cpu"}
+          and on (namespace, pod) kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"} == 1
       - record: cluster:namespace:pod_cpu:active:kube_pod_container_resource_limits
         expr: >-
-          kube_pod_container_resource_limits{resource="cpu"}
-          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          kube_pod_container_resource_limits{job="kube-state-metrics", resource="cpu"}
+          and on (namespace, pod) kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"} == 1
       - record: cluster:namespace:pod_memory:active:kube_pod_container_resource_requests
         expr: >-
-          kube_pod_container_resource_requests{resource="memory"}
-          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          kube_pod_container_resource_requests{job="kube-state-metrics", resource="memory"}
+          and on (namespace, pod) kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"} == 1
       - record: cluster:namespace:pod_memory:active:kube_pod_container_resource_limits
         expr: >-
-          kube_pod_container_resource_limits{resource="memory"}
-          and on (namespace, pod) kube_pod_status_phase{phase=~"Pending|Running"} == 1
+          kube_pod_container_resource_limits{job="kube-state-metrics", resource="memory"}
+          and on (namespace, pod) kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"} == 1
       - record: namespace_cpu:kube_pod_container_resource_requests:sum
         expr: sum by (namespace) (cluster:namespace:pod_cpu:active:kube_pod_container_resource_requests)
       - record: namespace_cpu:kube_pod_container_resource_limits:sum
@@ -57,52 +57,63 @@ groups:
         labels: {workload_type: deployment}
         expr: |
           group by (namespace, workload, pod) (
-            label_join(kube_pod_info{created_by_kind="ReplicaSet"}, "replicaset", "", "created_by_name")
+            label_join(kube_pod_info{job="kube-state-metrics", created_by_kind="ReplicaSet"}, "replicaset", "", "created_by_name")
             * on (namespace, replicaset) group_left (workload)
             topk by (namespace, replicaset) (1,
-              label_join(kube_replicaset_owner{owner_kind="Deployment", owner_is_controller="true"}, "workload", "", "owner_name")
+              label_join(
+                kube_replicaset_owner{job="kube-state-metrics", owner_kind="Deployment", owner_is_controller="true"},
+                "workload", "", "owner_name"
+              )
             )
           )
       - record: namespace_workload_pod:kube_pod_owner:relabel
         labels: {workload_type: replicaset}
         expr: |
           group by (namespace, workload, pod) (
-            label_join(kube_pod_info{created_by_kind="ReplicaSet"}, "workload", "", "created_by_name")
+            label_join(kube_pod_info{job="kube-state-metrics", created_by_kind="ReplicaSet"}, "workload", "", "created_by_name")
             unless on (namespace, workload)
-            label_join(kube_replicaset_owner{owner_kind="Deployment", owner_is_controller="true"}, "workload", "", "replicaset")
+            label_join(
+              kube_replicaset_owner{job="kube-state-metrics", owner_kind="Deployment", owner_is_controller="true"},
+              "workload", "", "replicaset"
+            )
           )
       - record: namespace_workload_pod:kube_pod_owner:relabel
         labels: {workload_type: statefulset}
         expr: >-
           group by (namespace, workload, pod)
-          (label_join(kube_pod_info{created_by_kind="StatefulSet"}, "workload", "", "created_by_name"))
+          (label_join(kube_pod_info{job="kube-state-metrics", created_by_kind="StatefulSet"}, "workload", "", "created_by_name"))
       - record: namespace_workload_pod:kube_pod_owner:relabel
         labels: {workload_type: daemonset}
         expr: >-
           group by (namespace, workload, pod)
-          (label_join(kube_pod_info{created_by_kind="DaemonSet"}, "workload", "", "created_by_name"))
+          (label_join(kube_pod_info{job="kube-state-metrics", created_by_kind="DaemonSet"}, "workload", "", "created_by_name"))
       - record: namespace_workload_pod:kube_pod_owner:relabel
         labels: {workload_type: job}
         expr: >-
           group by (namespace, workload, pod)
-          (label_join(kube_pod_info{created_by_kind="Job"}, "workload", "", "created_by_name"))
+          (label_join(kube_pod_info{job="kube-state-metrics", created_by_kind="Job"}, "workload", "", "created_by_name"))
       - record: namespace_workload_pod:kube_pod_owner:relabel
         labels: {workload_type: barepod}
-        expr: group by (namespace, workload, pod) (label_join(kube_pod_info{created_by_kind=""}, "workload", "", "pod"))
+        expr: |
+          group by (namespace, workload, pod) (
+            label_join(kube_pod_info{job="kube-state-metrics", created_by_kind=""}, "workload", "", "pod")
+          )
       # The pods of operators. Their type is the kind of their owner.
       - record: namespace_workload_pod:kube_pod_owner:relabel
         expr: |
           group by (namespace, workload, workload_type, pod) (
             label_join(
               label_join(
-                kube_pod_info{created_by_kind!~"ReplicaSet|StatefulSet|DaemonSet|Job|"}, "workload", "", "created_by_name"
+                kube_pod_info{job="kube-state-metrics", created_by_kind!~"ReplicaSet|StatefulSet|DaemonSet|Job|"},
+                "workload", "", "created_by_name"
               ),
               "workload_type", "", "created_by_kind"
             )
           )
       # The name in kube-state-metrics 1.
       - record: kube_hpa_labels
-        expr: label_join(kube_horizontalpodautoscaler_labels, "hpa", "", "horizontalpodautoscaler")
+        expr: |
+          label_join(kube_horizontalpodautoscaler_labels{job="kube-state-metrics"}, "hpa", "", "horizontalpodautoscaler")
 
   # A request misses the objective if it fails with a server error, or is slow. Kubernetes allows 1 s for one object, 5 s
   # for a namespace's list and 30 s for a cluster's list.
@@ -113,24 +124,32 @@ groups:
       - record: code_resource:apiserver_request_total:rate5m
         labels: {verb: read}
         expr: |
-          sum by (code, resource) (rate(apiserver_request_total{verb=~"GET|LIST"}[5m]))
-          or label_replace(0 * group by (resource) (apiserver_request_total{verb=~"GET|LIST"}), "code", "500", "", "")
+          sum by (code, resource) (rate(apiserver_request_total{job="apiserver", verb=~"GET|LIST"}[5m]))
+          or label_replace(
+            0 * group by (resource) (apiserver_request_total{job="apiserver", verb=~"GET|LIST"}), "code", "500", "", ""
+          )
       - record: code_resource:apiserver_request_total:rate5m
         labels: {verb: write}
         expr: |
-          sum by (code, resource) (rate(apiserver_request_total{verb=~"POST|PUT|PATCH|DELETE"}[5m]))
-          or label_replace(0 * group by (resource) (apiserver_request_total{verb=~"POST|PUT|PATCH|DELETE"}), "code", "500", "", "")
+          sum by (code, resource) (rate(apiserver_request_total{job="apiserver", verb=~"POST|PUT|PATCH|DELETE"}[5m]))
+          or label_replace(
+            0 * group by (resource) (
+              apiserver_request_total{job="apiserver", verb=~"POST|PUT|PATCH|DELETE"}
+            ), "code", "500", "", ""
+          )
       - record: cluster_quantile:apiserver_request_sli_duration_seconds:histogram_quantile
         labels: {verb: read, quantile: "0.99"}
         expr: |
           0 < histogram_quantile(0.99,
-            sum by (resource, le) (rate(apiserver_request_sli_duration_seconds_bucket{verb=~"GET|LIST"}[5m]))
+            sum by (resource, le) (rate(apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"GET|LIST"}[5m]))
           )
       - record: cluster_quantile:apiserver_request_sli_duration_seconds:histogram_quantile
         labels: {verb: write, quantile: "0.99"}
         expr: |
           0 < histogram_quantile(0.99,
-            sum by (resource, le) (rate(apiserver_request_sli_duration_seconds_bucket{verb=~"POST|PUT|PATCH|DELETE"}[5m]))
+            sum by (resource, le) (
+              rate(apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"POST|PUT|PATCH|DELETE"}[5m])
+            )
           )
       - record: verb:apiserver_request_total:rate5m
         expr: sum by (verb) (code_resource:apiserver_request_total:rate5m)
@@ -138,18 +157,24 @@ groups:
         labels: {verb: read}
         expr: |
           sum(code_resource:apiserver_request_total:rate5m{verb="read", code=~"5.."})
-          + sum(rate(apiserver_request_sli_duration_seconds_count{verb=~"GET|LIST"}[5m]))
+          + sum(rate(apiserver_request_sli_duration_seconds_count{job="apiserver", verb=~"GET|LIST"}[5m]))
           - sum(
-            rate(apiserver_request_sli_duration_seconds_bucket{verb=~"GET|LIST", scope=~"resource|", le="1.0"}[5m])
-            or rate(apiserver_request_sli_duration_seconds_bucket{verb=~"GET|LIST", scope="namespace", le="5.0"}[5m])
-            or rate(apiserver_request_sli_duration_seconds_bucket{verb=~"GET|LIST", scope="cluster", le="30.0"}[5m])
+            rate(
+              apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"GET|LIST", scope=~"resource|", le="1.0"}[5m]
+            )
+            or rate(
+              apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"GET|LIST", scope="namespace", le="5.0"}[5m]
+            )
+            or rate(
+              apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"GET|LIST", scope="cluster", le="30.0"}[5m]
+            )
           )
       - record: verb:apiserver_request_missed:rate5m
         labels: {verb: write}
         expr: |
           sum(code_resource:apiserver_request_total:rate5m{verb="write", code=~"5.."})
-          + sum(rate(apiserver_request_sli_duration_seconds_count{verb=~"POST|PUT|PATCH|DELETE"}[5m]))
-          - sum(rate(apiserver_request_sli_duration_seconds_bucket{verb=~"POST|PUT|PATCH|DELETE", le="1.0"}[5m]))
+          + sum(rate(apiserver_request_sli_duration_seconds_count{job="apiserver", verb=~"POST|PUT|PATCH|DELETE"}[5m]))
+          - sum(rate(apiserver_request_sli_duration_seconds_bucket{job="apiserver", verb=~"POST|PUT|PATCH|DELETE", le="1.0"}[5m]))
       - record: apiserver_request:availability30d
         expr: |
           1 - sum_over_time(verb:apiserver_request_missed:rate5m[30d]) / sum_over_time(verb:apiserver_request_total:rate5m[30d])

@@ -1,43 +1,62 @@
 # What dashboards, alerts and people ask for often, computed once. Names say: what is left of the labels : what is measured : how.
+# alerts.yml explains the use of last_over_time.
 groups:
   - name: use
     rules:
-      # container="" is the sum over a pod's containers; id="/" is the node. /metrics/resource has some of the names, too.
+      # container="" is the sum over a pod's containers; id="/" is the node.
       - record: namespace_pod:container_cpu_usage_seconds:rate1m
         expr: >-
           sum by (namespace, pod, node)
-          (rate(container_cpu_usage_seconds_total{metrics_path="/metrics/cadvisor", container!=""}[1m]))
+          (rate(container_cpu_usage_seconds_total{job="kubelet", metrics_path="/metrics/cadvisor", container!=""}[1m]))
       - record: namespace_pod:container_memory_working_set_bytes:sum
-        expr: sum by (namespace, pod, node) (container_memory_working_set_bytes{metrics_path="/metrics/cadvisor", container!=""})
+        expr: |
+          sum by (namespace, pod, node)
+          (container_memory_working_set_bytes{job="kubelet", metrics_path="/metrics/cadvisor", container!=""})
       - record: node:cpu_utilization:ratio_rate1m
-        expr: rate(container_cpu_usage_seconds_total{id="/"}[1m]) / on (node) machine_cpu_cores
+        expr: |
+          rate(container_cpu_usage_seconds_total{job="kubelet", id="/"}[1m])
+          / on (node) machine_cpu_cores{job="kubelet"}
       - record: node:memory_utilization:ratio
-        expr: container_memory_working_set_bytes{id="/"} / on (node) machine_memory_bytes
+        expr: |
+          last_over_time(container_memory_working_set_bytes{job="kubelet", id="/"}[1m])
+          / on (node) max by (node) (last_over_time(machine_memory_bytes{job="kubelet"}[1m]))
       - record: node:container_requests:ratio
         expr: |
           sum by (node, resource) (
-            kube_pod_container_resource_requests{resource=~"cpu|memory"}
-            * on (namespace, pod) group_left () max by (namespace, pod) (kube_pod_status_phase{phase=~"Pending|Running"})
+            kube_pod_container_resource_requests{job="kube-state-metrics", resource=~"cpu|memory"}
+            * on (namespace, pod) group_left ()
+            max by (namespace, pod) (kube_pod_status_phase{job="kube-state-metrics", phase=~"Pending|Running"})
           )
-          / on (node, resource) kube_node_status_allocatable{resource=~"cpu|memory"}
+          / on (node, resource) kube_node_status_allocatable{job="kube-state-metrics", resource=~"cpu|memory"}
       # Evictions use the available space, which leaves out the blocks that are reserved for root.
       - record: node_path:disk_used:ratio
-        expr: max by (node, path) (1 - steersman_node_disk_available_bytes / steersman_node_disk_capacity_bytes)
+        expr: |
+          max by (node, path) (
+            1 - last_over_time(steersman_node_disk_available_bytes[1m]) / last_over_time(steersman_node_disk_capacity_bytes[1m])
+          )
       - record: instance:member_disk_used:ratio
-        expr: max by (instance, member_name) (1 - steersman_member_disk_available_bytes / steersman_member_disk_capacity_bytes)
+        expr: |
+          max by (instance, member_name) (
+            1 - last_over_time(steersman_member_disk_available_bytes[1m])
+            / last_over_time(steersman_member_disk_capacity_bytes[1m])
+          )
 
   - name: members
     rules:
       - record: instance:steersman_raft_save_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (instance, member_name, le) (rate(steersman_raft_save_seconds_bucket[5m])))
+      - record: cluster:members_started:count15m
+        expr: count(time() - last_over_time(process_start_time_seconds{job="apiserver"}[1m]) < 900) or vector(0)
       - record: verb:apiserver_request_duration_seconds:p99_5m
         expr: |
-          histogram_quantile(0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{verb!~"WATCH|CONNECT"}[5m])))
+          histogram_quantile(
+            0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{job="apiserver", verb!~"WATCH|CONNECT"}[5m]))
+          )
       # Without streams to pods and nodes, whose errors are those of pods and nodes.
       - record: cluster:apiserver_request_errors:ratio_rate5m
         expr: |
-          sum(rate(apiserver_request_total{code=~"5..", verb!="CONNECT"}[5m]))
-          / sum(rate(apiserver_request_total{verb!="CONNECT"}[5m]))
+          sum(rate(apiserver_request_total{job="apiserver", code=~"5..", verb!="CONNECT"}[5m]))
+          / sum(rate(apiserver_request_total{job="apiserver", verb!="CONNECT"}[5m]))
 
   # Envoy counts a request for its route when it has a connection to a pod, and counts a status code when it answers.
   # A request whose client gives up has no code. If that happens while Envoy connects, only the backend counts it.
@@ -45,13 +64,16 @@ groups:
     rules:
       - record: envoy_route:answered_requests:rate1m
         expr: |
-          sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq[1m]))
-          or 0 * group by (envoy_route) (envoy_vhost_route_upstream_rq_total)
+          sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq{job="envoy"}[1m]))
+          or 0 * group by (envoy_route) (last_over_time(envoy_vhost_route_upstream_rq_total{job="envoy"}[1m]))
       - record: envoy_route:unanswered_requests:rate1m
         expr: |
           clamp_min(
-            sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq_total[1m]))
-            - (sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq_retry[1m])) or 0 * envoy_route:answered_requests:rate1m)
+            sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq_total{job="envoy"}[1m]))
+            - (
+              sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq_retry{job="envoy"}[1m]))
+              or 0 * envoy_route:answered_requests:rate1m
+            )
             - envoy_route:answered_requests:rate1m,
             0
           )
@@ -61,10 +83,11 @@ groups:
       - record: envoy_route:failed_requests:rate1m
         expr: |
           envoy_route:unanswered_requests:rate1m
-          + sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq{envoy_response_code=~"5.."}[1m]))
+          + sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq{job="envoy", envoy_response_code=~"5.."}[1m]))
           or envoy_route:unanswered_requests:rate1m
       - record: envoy_cluster:cancelled_requests:rate1m
-        expr: sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_cancelled{envoy_cluster_name=~".+/.+"}[1m]))
+        expr: |
+          sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_cancelled{job="envoy", envoy_cluster_name=~".+/.+"}[1m]))
       - record: cluster:failed_requests:ratio_rate1m
         expr: |
           sum(envoy_route:failed_requests:rate1m or envoy_cluster:cancelled_requests:rate1m)
@@ -76,37 +99,48 @@ groups:
       - record: node:kube_node_status_condition:failing
         expr: |
           group by (node) (
-            kube_node_status_condition{condition="Ready", status="true"} == 0
-            or kube_node_status_condition{condition=~"(Memory|Disk|PID)Pressure", status="true"} == 1
+            last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
+            or last_over_time(
+              kube_node_status_condition{job="kube-state-metrics", condition=~"(Memory|Disk|PID)Pressure", status="true"}[1m]
+            ) == 1
           )
       - record: namespace_pod:kube_pod_info:not_ready
         expr: |
-          group by (namespace, pod, node) (kube_pod_info)
-          unless on (namespace, pod) kube_pod_status_ready{condition="true"} == 1
-          unless on (namespace, pod) kube_pod_status_phase{phase=~"Succeeded|Failed"} == 1
+          group by (namespace, pod, node) (last_over_time(kube_pod_info{job="kube-state-metrics"}[1m]))
+          unless on (namespace, pod) last_over_time(kube_pod_status_ready{job="kube-state-metrics", condition="true"}[1m]) == 1
+          unless on (namespace, pod)
+            last_over_time(kube_pod_status_phase{job="kube-state-metrics", phase=~"Succeeded|Failed"}[1m]) == 1
       # A stranded pod is on a failing node, or finds no place while a node is failing.
       - record: namespace_pod:kube_pod_info:stranded
         expr: |
           namespace_pod:kube_pod_info:not_ready and on (node) node:kube_node_status_condition:failing
           or (
             namespace_pod:kube_pod_info:not_ready
-            and on (namespace, pod) kube_pod_status_unschedulable
+            and on (namespace, pod) last_over_time(kube_pod_status_unschedulable{job="kube-state-metrics"}[1m])
             and on () node:kube_node_status_condition:failing
           )
       - record: namespace_workload:kube_pod_info:stranded
         expr: |
           group by (namespace, workload, workload_type) (
-            namespace_workload_pod:kube_pod_owner:relabel and on (namespace, pod) namespace_pod:kube_pod_info:stranded
+            last_over_time(namespace_workload_pod:kube_pod_owner:relabel[1m])
+            and on (namespace, pod) namespace_pod:kube_pod_info:stranded
+          )
+      - record: namespace_service:kube_pod_info:stranded
+        expr: |
+          group by (namespace, service) (
+            last_over_time(steersman_service_pod_info[1m]) and on (namespace, pod) namespace_pod:kube_pod_info:stranded
           )
       # The creation times of owned pods that are not ready, or whose container has ended lately.
       - record: namespace_pod:kube_pod_created:troubled
         expr: |
-          max by (namespace, pod) (kube_pod_created)
+          max by (namespace, pod) (last_over_time(kube_pod_created{job="kube-state-metrics"}[1m]))
           * on (namespace, pod) group_right ()
-          group by (namespace, pod, created_by_name) (kube_pod_info{created_by_name!=""})
+          group by (namespace, pod, created_by_name) (
+            last_over_time(kube_pod_info{job="kube-state-metrics", created_by_name!=""}[1m])
+          )
           and on (namespace, pod) (
             namespace_pod:kube_pod_info:not_ready
-            or time() - kube_pod_container_status_last_terminated_timestamp < 600
+            or time() - last_over_time(kube_pod_container_status_last_terminated_timestamp{job="kube-state-metrics"}[1m]) < 600
           )
           unless on (namespace, pod) namespace_pod:kube_pod_info:stranded
       # Three pods stand for all troubled pods of their owner.
@@ -122,5 +156,8 @@ groups:
       # Nothing writes to these claims, so they may be full.
       - record: namespace_persistentvolumeclaim:access_mode:read_only
         expr: |
-          group by (namespace, persistentvolumeclaim) (kube_persistentvolumeclaim_access_mode{access_mode="ReadOnlyMany"})
-          unless on (namespace, persistentvolumeclaim) kube_persistentvolumeclaim_access_mode{access_mode!="ReadOnlyMany"}
+          group by (namespace, persistentvolumeclaim) (
+            last_over_time(kube_persistentvolumeclaim_access_mode{job="kube-state-metrics", access_mode="ReadOnlyMany"}[1m])
+          )
+          unless on (namespace, persistentvolumeclaim)
+            last_over_time(kube_persistentvolumeclaim_access_mode{job="kube-state-metrics", access_mode!="ReadOnlyMany"}[1m])

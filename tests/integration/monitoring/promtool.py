@@ -6,6 +6,7 @@ by 5, "_x9" is nine missing samples, and "stale" ends a series. Its clock begins
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -18,8 +19,22 @@ RULES = ROOT / "monitoring" / "prometheus" / "rules"
 VERSION_3 = ROOT / ".tools" / "promtool" / "usr" / "bin" / "promtool"
 NEWEST = VERSION_3 if VERSION_3.exists() else "promtool"  # scripts/setup finds version 3 only on Debian
 DAY = 86400
+JOBS = {  # by the start of a metric's name; the rest is the members'
+    ("kube_", "steersman_service_pod_", "steersman_persistentvolumeclaim_"): "kube-state-metrics",
+    ("kubelet_", "container_", "machine_", "steersman_node_", "steersman_proxy_"): "kubelet",
+    ("envoy_", "steersman_envoy_"): "envoy",
+}
 Series = dict[str, str]
 Test = dict[str, Any]
+
+
+def with_job(series: str) -> str:
+    """Add the labels of the job that scrapes a series, unless it names a job."""
+    name, _, labels = series.removesuffix("}").partition("{")
+    if ":" in name or re.search(r"\bjob=", labels):
+        return series
+    job = next((job for prefix, job in JOBS.items() if name.startswith(prefix)), "apiserver")
+    return f'{name}{{job="{job}",{labels}}}'
 
 
 def expect(query: str, at: str, samples: Mapping[str, float]) -> Test:
@@ -35,7 +50,7 @@ def firing(at: str, *alerts: str) -> Test:
 
 
 def scenario(series: Series, *expectations: Test, interval: str = "15s") -> Test:
-    inputs = [{"series": name, "values": values} for name, values in series.items()]
+    inputs = [{"series": with_job(name), "values": values} for name, values in series.items()]
     return {"interval": interval, "input_series": inputs, "promql_expr_test": list(expectations)}
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.integration.monitoring.promtool import DAY, Series, check, expect, firing, scenario
+from tests.integration.monitoring.cases import CASES
+from tests.integration.monitoring.promtool import DAY, Series, Test, check, expect, firing, scenario
 
 ALWAYS, NEVER = "1x200", "0x200"
 LEADER = {'steersman_raft_is_leader{instance="a"}': ALWAYS}
@@ -52,6 +53,12 @@ def node(ready: str) -> Series:
     return {'kube_node_status_condition{node="n",condition="Ready",status="true"}': ready}
 
 
+def service(name: str, *pods: str) -> Series:
+    """A Service without ready endpoints, whose selector matches these pods."""
+    series = {f'steersman_service_pod_info{{namespace="shop",service="{name}",pod="{pod}"}}': ALWAYS for pod in pods}
+    return series | {f'kube_endpoint_address_available{{namespace="shop",endpoint="{name}"}}': NEVER}
+
+
 def fires(directory: Path, series: Series, at: str, *alerts: str) -> None:
     """In a cluster with a leader, exactly these alerts fire."""
     check(directory, scenario(LEADER | series, firing(at, *alerts)), every="1m")
@@ -73,7 +80,7 @@ def test_a_dead_node_has_one_alert_however_long_it_lasts(tmp_path: Path) -> None
     series[f'kube_horizontalpodautoscaler_info{{{HPA},scaletargetref_name="web"}}'] = ALWAYS
     series[f'kube_horizontalpodautoscaler_status_condition{{{HPA},condition="ScalingActive",status="false"}}'] = ALWAYS
     series['kube_pod_status_unschedulable{namespace="shop",pod="new"}'] = ALWAYS
-    series['kube_endpoint_address_available{namespace="shop",endpoint="web"}'] = NEVER
+    series |= service("web", "new")
     series['up{job="pods",namespace="shop",pod="left",node="n"}'] = NEVER
     fires(tmp_path, series, "20m", "KubeNodeNotReady node/n")
 
@@ -136,6 +143,92 @@ def test_a_full_disk_is_not_reported_for_each_claim_on_it(tmp_path: Path) -> Non
     fires(tmp_path, series, "3m", "SteersmanNodeDiskFillingUp node/n")
 
 
+def test_a_dead_node_does_not_hide_another_service_of_its_namespace(tmp_path: Path) -> None:
+    series = node(NEVER) | pod("left") | workload_of("left", "deployment", "web") | service("web", "left")
+    series |= service("typo")
+    fires(tmp_path, series, "6m", "KubeNodeNotReady node/n", "KubeServiceWithoutBackends service/typo")
+
+
+def test_a_second_kube_state_metrics_repeats_no_alert(tmp_path: Path) -> None:
+    copy = {'kube_node_status_condition{job="services",node="m",condition="Ready",status="true"}': NEVER}
+    fires(tmp_path, node(NEVER) | copy, "2m", "KubeNodeNotReady node/n")
+
+
+# --- an outage, from its start to long after its end ---
+
+
+def dead_leader(scrapes: int) -> Series:
+    """The leader n dies after the fourth scrape, and misses so many. The member b takes over."""
+    gone = f"stale _x{scrapes - 1}"
+    return {
+        'up{job="apiserver",instance="n",member_name="n"}': f"1x3 0x{scrapes - 1} 1x99",
+        'steersman_raft_is_leader{instance="n"}': f"1x3 {gone} 0x99",
+        'steersman_raft_term{instance="n"}': f"1x3 {gone} 2x99",
+        'steersman_raft_member_reachable{instance="n",member="n"}': f"1x3 {gone} 1x99",
+        'steersman_raft_is_leader{instance="b"}': "0x3 1x199",
+        'steersman_raft_term{instance="b"}': "1x3 2x199",
+        'steersman_raft_member_reachable{instance="b",member="n"}': f"1x3 0x{scrapes - 1} 1x99",
+    }
+
+
+def dead_node(scrapes: int) -> Series:
+    """The node n dies after the fourth scrape, and misses so many."""
+    outage = f"1x3 0x{scrapes - 1} 1x99"
+    return node(outage) | agent(outage) | {'steersman_usage_age_seconds{node="n"}': ALWAYS}
+
+
+def ever_fired(at: str, *names: str) -> Test:
+    """The names of all warnings and critical alerts that have fired until a time."""
+    query = 'group by (alertname) (count_over_time(ALERTS{alertstate="firing", severity=~"warning|critical"}[1h]))'
+    return expect(query, at, {f'{{alertname="{name}"}}': 1 for name in names})
+
+
+def test_a_host_that_is_member_and_node_has_one_alert_within_a_minute(tmp_path: Path) -> None:
+    series = dead_leader(14) | dead_node(12)  # the member returns after the agent
+    expected = (firing("1m45s", "KubeNodeNotReady node/n"), ever_fired("8m", "KubeNodeNotReady"))
+    check(tmp_path, scenario(series, *expected), every="15s")
+
+
+def test_a_dead_leader_has_one_alert_within_a_minute(tmp_path: Path) -> None:
+    expected = (firing("1m45s", "SteersmanMemberDown member/n"), ever_fired("8m", "SteersmanMemberDown"))
+    check(tmp_path, scenario(dead_leader(14), *expected), every="15s")
+
+
+def test_a_member_that_does_not_return_with_its_agent_fires(tmp_path: Path) -> None:
+    series = dead_leader(99) | dead_node(6)
+    check(tmp_path, scenario(series, firing("5m", "SteersmanMemberDown member/n")), every="15s")
+
+
+def test_a_quick_reboot_is_quiet(tmp_path: Path) -> None:
+    rebooted = (dead_leader(3), LEADER | dead_node(3))
+    check(tmp_path, *(scenario(series, ever_fired("4m")) for series in rebooted), every="15s")
+
+
+def test_a_node_that_is_deleted_after_its_shutdown_is_quiet(tmp_path: Path) -> None:
+    series = LEADER | node("1 1 0 stale") | {'up{job="kube-state-metrics"}': ALWAYS}
+    check(tmp_path, scenario(series, ever_fired("2m")), every="15s")
+
+
+def test_no_alert_follows_the_return_of_a_node(tmp_path: Path) -> None:
+    """The node was cut off, so it has fenced its pods. It ran a webhook, and a rollout has missed its deadline."""
+    series = LEADER | dead_node(20) | pod("db", ready="1x3 0x23 1x99") | workload_of("db", "deployment", "web")
+    series |= {
+        'steersman_node_fenced_pods_total{node="n"}': "0x3 stale _x19 1x99",
+        'apiserver_admission_webhook_rejection_count{name="w",error_type="calling_webhook_error"}': "0x3 5x199",
+        f'kube_deployment_status_condition{{{WEB},condition="Progressing",status="false"}}': "0x15 1x11 0x99",
+    }
+    check(tmp_path, scenario(series, ever_fired("20m", "KubeNodeNotReady")))
+
+
+def test_rebooting_each_member_in_turn_is_not_an_unstable_leader(tmp_path: Path) -> None:
+    series = {
+        'steersman_raft_leader_changes_total{instance="a"}': "1x9 2x9 3x9 4x9 5x99",
+        'steersman_node_sessions_total{node="n"}': "1x9 2x9 4x9 5x9 7x99",
+    }
+    series |= {f'process_start_time_seconds{{instance="{name}"}}': "0x199" for name in "abc"}
+    check(tmp_path, scenario(LEADER | series, ever_fired("12m")), every="1m")
+
+
 # --- faults that are easy to miss ---
 
 
@@ -184,6 +277,15 @@ def test_a_backend_that_accepts_no_connection_fires_for_its_service(tmp_path: Pa
 
 def test_a_slow_rollout_is_quiet(tmp_path: Path) -> None:
     fires(tmp_path, deployment("8x200", " ".join(f"{count}x15" for count in range(9))), "20m")
+
+
+def test_an_autoscaler_at_its_maximum_is_no_warning(tmp_path: Path) -> None:
+    check(tmp_path, scenario(LEADER | CASES["KubeHpaMaxedOut"].firing, ever_fired("20m")), every="1m")
+
+
+def test_a_prometheus_that_has_not_scraped_yet_is_quiet(tmp_path: Path) -> None:
+    series = {'up{job="kube-state-metrics"}': "_x4 1x99", 'steersman_raft_is_leader{instance="a"}': "_x5 1x99"}
+    check(tmp_path, scenario(series, ever_fired("3m")), every="15s")
 
 
 def test_a_pod_that_crashed_while_it_started_is_quiet(tmp_path: Path) -> None:
