@@ -10,7 +10,8 @@ the same relabelling rules work with both. The roles follow Prometheus' document
     endpointslice   the same from EndpointSlices
     ingress         each path of each host
 
-A member's target also has the label `__meta_steersman_member_name`.
+A member's target also has the label `__meta_steersman_member_name`. The labels from `annotated` let Prometheus scrape an
+endpoint only once.
 
 The last-applied annotation is omitted. It holds a whole manifest, which a scraping client does not need to read.
 
@@ -23,10 +24,12 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any, Final
 
 import msgspec
 
+from control.insight.annotated import AnnotatedEndpoints
 from control.insight.state.collector import CACHE_TTL_S
 from control.insight.state.families import controller
 from control.store.interface import KeyValue
@@ -55,6 +58,15 @@ class Objects:
 
     def find(self, kind: str, namespace: str, name: str) -> Document | None:
         return self._kinds.get(kind, {}).get((namespace, name))
+
+    def referenced_pod(self, target_ref: Document) -> Document | None:
+        if target_ref.get("kind") != "Pod":
+            return None
+        return self.find("Pod", target_ref.get("namespace", ""), target_ref["name"])
+
+    @cached_property
+    def annotated(self) -> AnnotatedEndpoints:
+        return AnnotatedEndpoints(*(self._kinds.get(kind, {}) for kind in ("Pod", "Service", "Endpoints")))
 
 
 def groups(role: str, objects: Objects) -> list[Group]:
@@ -202,16 +214,16 @@ def _services(service: Document, _: Objects) -> LabelledAddresses:
         )
 
 
-def _pods(pod: Document, _: Objects) -> LabelledAddresses:
+def _pods(pod: Document, objects: Objects) -> LabelledAddresses:
     address = pod.get("status", {}).get("podIP")
     if not address:
         return
     labels = _pod_labels(pod)
     for container, extra_labels in _containers(pod):
         if not container.get("ports"):
-            yield address, labels | extra_labels
+            yield address, labels | extra_labels | objects.annotated.of_pod_target(pod)
     for port, extra_labels in _container_ports(pod):
-        yield _host_port(address, port), labels | extra_labels
+        yield _host_port(address, port), labels | extra_labels | objects.annotated.of_pod_target(pod, port)
 
 
 def _endpoints(endpoints: Document, objects: Objects) -> LabelledAddresses:
@@ -233,6 +245,8 @@ def _endpoints(endpoints: Document, objects: Objects) -> LabelledAddresses:
                         endpoint_node_name=address.get("nodeName"),
                         endpoint_hostname=address.get("hostname"),
                     )
+                    if service and (pod := objects.referenced_pod(target)):
+                        labels |= objects.annotated.of_service_target(service, pod, port["port"])
                     backends.append((address["ip"], port["port"], target, labels))
     yield from _with_pod_labels(shared, backends, objects)
 
@@ -276,7 +290,7 @@ def _with_pod_labels(
     """
     seen: dict[tuple[str, str], set[int | None]] = {}
     for address, port, target, labels in backends:
-        pod = objects.find("Pod", target.get("namespace", ""), target["name"]) if target.get("kind") == "Pod" else None
+        pod = objects.referenced_pod(target)
         if pod is not None:
             seen.setdefault(_key(pod["metadata"]), set()).add(port)
             labels = (
@@ -318,7 +332,7 @@ _FINDERS: Final[Mapping[str, Callable[[Document, Objects], LabelledAddresses]]] 
 ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # the kind that a role lists, then the other kinds that it reads
     "node": ("Node",),
     "service": ("Service",),
-    "pod": ("Pod",),
+    "pod": ("Pod", "Service", "Endpoints"),
     "endpoints": ("Endpoints", "Service", "Pod"),
     "endpointslice": ("EndpointSlice", "Service", "Pod"),
     "ingress": ("Ingress",),

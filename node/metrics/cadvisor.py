@@ -1,7 +1,8 @@
 """Renders /metrics/cadvisor, with the metric names and labels of the kubelet's cAdvisor. Pure.
 
 Dashboards depend on these conventions: `container` is empty for a pod's own cgroup. The cgroup "/", without a pod or
-namespace, is the node. Network series belong to the pod. `name` is the runtime's container ID.
+namespace, is the node. `name` is the runtime's container ID. Network series belong to the pod. With containerd they
+come from its pause container, so they have an `image` and a `name` too.
 
 Values that are not measured are omitted, not reported as 0.
 """
@@ -11,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from net.plan import is_pod_link
 from node.metrics.cgroups import Cgroup, DiskIo
 from node.metrics.exposition import Page, labels
 from node.metrics.host import Filesystem, Interface
@@ -18,6 +20,7 @@ from node.metrics.usage import ContainerReading, PodReading, Readings
 
 COUNTER, GAUGE = "counter", "gauge"
 S_PER_NS: Final = 1e-9
+SANDBOX_IMAGE: Final = "pause"
 
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
     "cadvisor_version_info": (GAUGE, "Constant 1, labelled with the host's kernel and operating system versions."),
@@ -102,7 +105,8 @@ def _node(page: Page, readings: Readings, identity: Mapping[str, str], at: float
     base_labels = {"container": "", "id": "/", "image": "", "name": "", "namespace": "", "pod": ""}
     _usage(page, base_labels, node.cgroup)
     _disk_io(page, base_labels, node.cgroup, readings)
-    _interfaces(page, base_labels, node.interfaces)
+    # The node's end of a veth pair would repeat the pod's traffic.
+    _interfaces(page, base_labels, [interface for interface in node.interfaces if not is_pod_link(interface.name)])
     _disk(page, base_labels, node.disk, node.disk)
     label_text = labels(base_labels)
     page.add("container_last_seen", label_text, at)
@@ -115,7 +119,7 @@ def _pod(page: Page, pod: PodReading, readings: Readings, at: float) -> None:
     _usage(page, base_labels, pod.cgroup)
     _disk_io(page, base_labels, pod.cgroup, readings)
     _limits(page, label_text, pod.cgroup)
-    _interfaces(page, base_labels, pod.interfaces or ())
+    _interfaces(page, base_labels | {"image": SANDBOX_IMAGE, "name": pod.uid}, pod.interfaces or ())
     page.add("container_last_seen", label_text, at)
     page.add("container_start_time_seconds", label_text, pod.started_at.timestamp())
 

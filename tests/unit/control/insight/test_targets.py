@@ -245,3 +245,13 @@ async def test_a_members_target_has_its_name() -> None:
 @pytest.mark.parametrize("role", ROLES)
 def test_a_role_without_objects_has_no_targets(role: str) -> None:
     assert groups(role, Objects({})) == []
+
+
+def test_an_annotated_pod_takes_the_place_of_its_annotated_service() -> None:
+    annotations = {"prometheus.io/scrape": "true", "prometheus.io/port": "8080"}
+    pod = {**POD, "metadata": {**POD["metadata"], "annotations": annotations}}
+    address = {"ip": "10.244.0.9", "targetRef": {"kind": "Pod", "namespace": "shop", "name": "web-1"}}
+    endpoints = {"metadata": SERVICE["metadata"], "subsets": [{"addresses": [address], "ports": [{"port": 8080}]}]}
+    objects = Objects({"Pod": [pod], "Service": [SERVICE], "Endpoints": [endpoints]})
+    assert {group["labels"]["__meta_steersman_scraped_service_name"] for group in groups("pod", objects)} == {"web"}
+    assert groups("endpoints", objects)[0]["labels"]["__meta_steersman_scraped_elsewhere"] == "true"

@@ -74,8 +74,9 @@ def test_cadvisors_series_have_its_labels() -> None:
     assert value("container_spec_memory_limit_bytes", of_container) == 64 << 20
     assert value("container_spec_cpu_quota", of_container) == 20_000
     assert value("container_fs_usage_bytes", of_container, device="") == 4096
-    assert value("container_network_receive_bytes_total", of_pod, interface="eth0") == 1000
-    assert value("container_network_transmit_packets_dropped_total", of_pod, interface="eth0") == 4
+    of_sandbox = of_pod | {"image": "pause", "name": "u1"}
+    assert value("container_network_receive_bytes_total", of_sandbox, interface="eth0") == 1000
+    assert value("container_network_transmit_packets_dropped_total", of_sandbox, interface="eth0") == 4
     assert value("container_start_time_seconds", of_container) == AT.timestamp()
     assert (value("container_file_descriptors", of_container), value("container_sockets", of_container)) == (12, 5)
     assert found["machine_cpu_cores", frozenset({"boot_id": "b", "machine_id": "m", "system_uuid": "s"}.items())] == 2
