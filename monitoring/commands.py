@@ -118,6 +118,8 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
         chosen = replace(installed, notifications=choose_notifications(installed.notifications, **receivers), **given)
         if chosen.prometheus_url != installed.prometheus_url:
             chosen = replace(chosen, prometheus_host="", grafana=True)
+        if not any(receivers.values()):  # only a change of the receivers leaves a Grafana outside the cluster alone
+            chosen = replace(chosen, grafana=True)
         if "alertmanager_image" in given and not chosen.notifications.enabled:
             _warn("--alertmanager-image has no effect without --notify, --alertmanager-config or --heartbeat-url")
         if chosen.prometheus_url and chosen.notifications != installed.notifications:
@@ -129,6 +131,8 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
         for warning in await installation.install(client, chosen):
             _warn(warning)
         current = await installation.wait(client, timeout, _progress)
+        if current is not None and chosen.notifications != installed.notifications:
+            await _revert_if_refused(client, current, replace(chosen, notifications=installed.notifications))
         if current is None or not current.ready:
             return current
         return await _verify(session, client, chosen, current)
@@ -153,6 +157,16 @@ async def _say_what_is_kept(client: AsyncClient, installed: Settings, chosen: Se
             "keeping your section `alerting` in the ConfigMap prometheus. Your Alertmanager should route the alert "
             "Watchdog to no receiver, because it always fires"
         )
+
+
+async def _revert_if_refused(client: AsyncClient, current: Status, earlier: Settings) -> None:
+    """Only Alertmanager can check its configuration. If it refuses the new one, the earlier receivers must work again."""
+    for part in current.parts:
+        if part.alertmanager_crash:
+            await installation.install(client, earlier)
+            raise click.ClickException(
+                f"the earlier notification settings were put back, because {part.alertmanager_crash}"
+            )
 
 
 async def _verify(session: Session, client: AsyncClient, settings: Settings, current: Status) -> Status:

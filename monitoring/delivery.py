@@ -30,7 +30,7 @@ def _title(part: Part) -> str:
 async def _send(client: AsyncClient, part: Part, notifications: Notifications) -> list[Delivery]:
     if not part.ready:
         destinations = configuration.destinations(notifications)
-        return [Delivery(destination.description, f"it is not ready: {part.problem}") for destination in destinations]
+        return [Delivery(destination.title, f"it is not ready: {part.problem}") for destination in destinations]
 
     async def read_log() -> list[str]:
         return [line async for line in client.logs(part.pod, NAMESPACE, container="alertmanager", since=LOG_WINDOW_S)]

@@ -23,7 +23,8 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: standby}
 spec:
-  strategy: {type: Recreate}
+  # Recreate would wait for an old pod on a dead node.
+  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
   selector: {matchLabels: {app.kubernetes.io/name: standby}}
   template:
     metadata: {labels: {app.kubernetes.io/name: standby}}

@@ -9,11 +9,13 @@ from urllib.parse import urlsplit
 
 from monitoring import autoscaler, edits, standby
 from monitoring.alertmanager import configuration, secrecy
+from monitoring.alertmanager.configuration import Notifications
 from monitoring.autoscaler import Connection
 from monitoring.settings import NAMESPACE, Settings, recorded
 from node.checks import system
 from steersman.client import AsyncClient
 from steersman.types import Deployment, Event, Node, PersistentVolume, PersistentVolumeClaim, Pod
+from steersman.types.core import ContainerStatus
 from steersman_common.ipfamilies import host_port
 from steersman_common.localvolumes import node_of
 from steersman_common.shell import shell_command
@@ -30,6 +32,7 @@ class Part:
     """The state of Prometheus, the standby or Grafana. `failed` means that waiting will not help.
 
     `node` is the node of its pod, and `downloading` is the image that this node is pulling for the pod.
+    `alertmanager_crash` says why its Alertmanager keeps exiting.
     """
 
     name: str
@@ -40,6 +43,7 @@ class Part:
     downloading: str = ""
     pod: str = ""
     unschedulable: bool = False
+    alertmanager_crash: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,10 +135,7 @@ async def status(client: AsyncClient) -> Status | None:
         if name not in deployments:
             parts[name] = Part(name, ready=False, problem="it is missing. Run `steer monitoring install`", failed=True)
             continue
-        part = await _part(client, deployments[name])
-        parts[name] = (
-            replace(part, problem=secrecy.redact(part.problem, settings.notifications)) if part.failed else part
-        )
+        parts[name] = _redacted(await _part(client, deployments[name]), settings.notifications)
     warnings = await _placement_warnings(client)
     if standby.NAME in parts and standby.NAME in deployments:
         warnings += await _standby_warnings(client, settings, deployments[standby.NAME], parts)
@@ -154,6 +155,13 @@ async def volume_nodes(client: AsyncClient) -> dict[str, str]:
             for volume in await client.list(PersistentVolume, fields=f"metadata.name={claim.spec.volume_name}"):
                 nodes[claim.name] = node_of(volume)
     return nodes
+
+
+def _redacted(part: Part, notifications: Notifications) -> Part:
+    if not part.alertmanager_crash:
+        return part
+    crash = secrecy.redact(part.alertmanager_crash, notifications)
+    return replace(part, problem=part.problem.replace(part.alertmanager_crash, crash), alertmanager_crash=crash)
 
 
 async def _with_receivers(client: AsyncClient, current: Status, settings: Settings) -> Status:
@@ -200,7 +208,8 @@ async def _part(client: AsyncClient, deployment: Deployment) -> Part:
     if pod and state.ready_replicas:
         return Part(name, ready=True, node=node, pod=pod.name)
     if pod and (failure := _failure(pod)):
-        return Part(name, ready=False, problem=failure, failed=True, node=node)
+        crash = next((_crash(status) for status in pod.status.container_statuses if status.name == "alertmanager"), "")
+        return Part(name, ready=False, problem=failure, failed=True, node=node, alertmanager_crash=crash)
     if pod and (image := await _downloading(client, pod)):
         return Part(name, ready=False, problem=f"{node} is downloading {image}", node=node, downloading=image)
     conditions = pod.status.conditions if pod else ()
@@ -211,20 +220,25 @@ async def _part(client: AsyncClient, deployment: Deployment) -> Part:
 def _failure(pod: Pod) -> str:
     """Say why a pod will not start without help, or return ""."""
     for container in pod.status.container_statuses:
-        waiting, last_run = container.state.waiting, container.last_state.terminated
+        waiting = container.state.waiting
         if waiting is not None and waiting.reason in PULL_FAILURES:
             option = f"--{container.name}-image"
             remedy = f"It starts when the image can be pulled; `steer monitoring install {option}` names another."
             return f"{waiting.message.rstrip('.')}. {remedy}"
-        if last_run is not None and waiting is not None and container.restart_count >= CRASHES:
-            lines = (last_run.message or "").strip().splitlines() or [last_run.reason]
-            errors = [
-                line for line in lines if '"level":"error"' in line.lower()
-            ]  # Alertmanager logs on after an error
-            last_line = (errors or lines)[-1]
+        if crash := _crash(container):
             logs = shell_command("steer logs -n {} {} -c {} --previous", NAMESPACE, pod.name, container.name)
-            return f"{container.name} keeps exiting with code {last_run.exit_code}: {last_line}. See `{logs}`"
+            return f"{crash}. See `{logs}`"
     return ""
+
+
+def _crash(container: ContainerStatus) -> str:
+    """Say why a container keeps exiting, or return ""."""
+    last_run = container.last_state.terminated
+    if last_run is None or container.state.waiting is None or container.restart_count < CRASHES:
+        return ""
+    lines = (last_run.message or "").strip().splitlines() or [last_run.reason]
+    errors = [line for line in lines if '"level":"error"' in line.lower()]  # Alertmanager logs on after an error
+    return f"{container.name} keeps exiting with code {last_run.exit_code}: {(errors or lines)[-1]}"
 
 
 async def _downloading(client: AsyncClient, pod: Pod) -> str:

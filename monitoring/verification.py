@@ -16,7 +16,7 @@ from typing import Final
 
 from monitoring import autoscaler, standby, targets
 from monitoring.installation import POLL_S
-from monitoring.settings import NAMESPACE
+from monitoring.settings import INSTALLED_URL, NAMESPACE
 from monitoring.state import PORT, USER, Status
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
@@ -93,6 +93,8 @@ async def check_autoscaler(cluster: ClusterConfig, current: Status, attempts: in
         message = "the control plane runs a version that does not read this setting. Upgrade it"
     elif code not in (200, 503):
         return replace(current, warnings=(*current.warnings, f"the autoscaler's connection was not checked: {message}"))
+    elif code == 503 and connection.url == INSTALLED_URL and current.ready:
+        current = current.failing("prometheus", "the autoscaler cannot read it")
     return replace(current, autoscaler=replace(connection, problem=message))
 
 

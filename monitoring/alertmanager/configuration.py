@@ -65,6 +65,11 @@ class Destination:
     test_receiver: str
     is_heartbeat: bool = False
 
+    @property
+    def title(self) -> str:
+        """The description for a list that has both receivers and the heartbeat."""
+        return f"heartbeat ({self.description})" if self.is_heartbeat else self.description
+
 
 def render(notifications: Notifications) -> str:
     """Return the text of alertmanager.yml, which includes the messages' templates. Raises NotificationError."""

@@ -41,7 +41,7 @@ async def send(port: int, read_log: ReadLog, notifications: Notifications, sende
     alert = _alert(sender)
     earlier = set(await read_log())
     if error := await asyncio.to_thread(_post, port, alert):
-        return [Delivery(destination.description, error) for destination in destinations]
+        return [Delivery(destination.title, error) for destination in destinations]
     now = asyncio.get_running_loop().time
     began = now()
     names = {destination.test_receiver for destination in destinations}
@@ -59,7 +59,7 @@ async def send(port: int, read_log: ReadLog, notifications: Notifications, sende
         error = secrecy.redact(results.get(destination.test_receiver, NO_ATTEMPT), notifications)
         if "does not advertise the STARTTLS" in error and notifications.urls:
             error += f". {STARTTLS_HINT}"
-        deliveries.append(Delivery(destination.description, error))
+        deliveries.append(Delivery(destination.title, error))
     return deliveries
 
 

@@ -1,0 +1,133 @@
+"""Runs the real Alertmanager, and a web server and a mail server on loopback that record what it sends."""
+
+from __future__ import annotations
+
+import asyncio
+import email
+import email.policy
+import json
+import socket
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from email.message import Message
+from pathlib import Path
+from typing import Any
+
+from aiohttp import ClientError, ClientSession, web
+
+from monitoring.alertmanager import configuration, testalert
+from monitoring.alertmanager.configuration import Notifications
+
+PATIENCE_S = 120
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(PATIENCE_S):
+        while not condition():
+            await asyncio.sleep(0.05)
+
+
+@dataclass
+class Inbox:
+    """`posts` has the requests' bodies by path. A path that starts with /refuse gets 404, and an answer that quotes it."""
+
+    url: str = ""
+    mail_port: int = 0
+    greeting: bytes = b"220 ready\r\n"
+    posts: dict[str, list[Any]] = field(default_factory=lambda: defaultdict(list))
+    mails: list[Message] = field(default_factory=list)
+    commands: list[str] = field(default_factory=list)
+
+    def mail_url(self, login: str = "", host: str = "127.0.0.1") -> str:
+        return f"smtp://{login}{host}:{self.mail_port}?from=steer@example.com&to=ops+night@example.com&starttls=false"
+
+    async def serve_post(self, request: web.Request) -> web.Response:
+        if request.path.startswith("/refuse"):
+            return web.Response(status=404, text=f"no_service at {request.path}")
+        self.posts[request.path].append(await request.json())
+        return web.Response(text="ok")
+
+    async def serve_mail(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        replies = {"EHLO": b"250-hello\r\n250 AUTH PLAIN", "AUTH": b"235 welcome", "QUIT": b"221 bye"}
+        writer.write(self.greeting)
+        with suppress(ConnectionError):
+            while self.greeting and (command := (await reader.readline()).decode().strip()):
+                self.commands.append(command)
+                if command == "DATA":
+                    writer.write(b"354 go on\r\n")
+                    data = await reader.readuntil(b"\r\n.\r\n")
+                    self.mails.append(email.message_from_bytes(data[:-3], policy=email.policy.default))
+                writer.write(replies.get(command[:4], b"250 ok") + b"\r\n")
+        writer.close()
+
+
+@asynccontextmanager
+async def inbox() -> AsyncIterator[Inbox]:
+    received = Inbox()
+    app = web.Application()
+    app.router.add_post("/{path:.*}", received.serve_post)
+    runner = web.AppRunner(app)
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", 0).start()
+    received.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+    mail = await asyncio.start_server(received.serve_mail, "127.0.0.1", 0)
+    received.mail_port = mail.sockets[0].getsockname()[1]
+    try:
+        yield received
+    finally:
+        mail.close()
+        await runner.cleanup()
+
+
+@dataclass(frozen=True)
+class Alertmanager:
+    port: int
+    log: Path
+    notifications: Notifications
+
+    async def post(self, *alerts: dict[str, Any]) -> None:
+        async with ClientSession(raise_for_status=True) as session:
+            await session.post(f"http://127.0.0.1:{self.port}/api/v2/alerts", data=json.dumps(alerts), headers=JSON)
+
+    async def test(self) -> list[str]:
+        """Return the errors of `steer monitoring test`."""
+
+        async def read_log() -> list[str]:
+            return self.log.read_text().splitlines()
+
+        return [delivery.error for delivery in await testalert.send(self.port, read_log, self.notifications, "here")]
+
+
+JSON = {"Content-Type": "application/json"}
+
+
+@asynccontextmanager
+async def alertmanager(directory: Path, notifications: Notifications) -> AsyncIterator[Alertmanager]:
+    """Run Alertmanager with an installation's flags. It waits a second where it would wait 10 or 30."""
+    text = configuration.render(notifications).replace("group_wait: 10s", "group_wait: 1s")
+    (directory / "alertmanager.yml").write_text(
+        text.replace("1s\n    group_interval: 30s", "1s\n    group_interval: 1s")
+    )
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        port = unused.getsockname()[1]
+    log = directory / "log"
+    flags = ("--config.file=alertmanager.yml", "--storage.path=data", f"--web.listen-address=127.0.0.1:{port}")
+    with log.open("w") as output:
+        process = await asyncio.create_subprocess_exec(
+            "prometheus-alertmanager", *flags, *configuration.FLAGS, cwd=directory, stderr=output
+        )
+    try:
+        async with asyncio.timeout(PATIENCE_S), ClientSession(raise_for_status=True) as session:
+            while True:
+                assert process.returncode is None, log.read_text()
+                with suppress(ClientError):
+                    await session.get(f"http://127.0.0.1:{port}/-/ready")
+                    break
+                await asyncio.sleep(0.05)
+        yield Alertmanager(port, log, notifications)
+    finally:
+        with suppress(ProcessLookupError):
+            process.terminate()
+        await process.wait()

@@ -1,0 +1,143 @@
+"""What webhooks, Slack and mail servers get from the real Alertmanager, and what `steer monitoring test` reports."""
+
+import base64
+
+import pytest
+
+from monitoring.alertmanager import testalert
+from monitoring.alertmanager.configuration import Notifications
+from tests.integration.monitoring.notified import alertmanager, inbox, until
+
+COMMAND = "steer why node/node-1"
+ENDED = {"startsAt": "2000-01-01T00:00:00Z", "endsAt": "2000-01-01T00:01:00Z"}
+
+
+@pytest.fixture(autouse=True)
+def _short_retries(monkeypatch):
+    monkeypatch.setattr(testalert, "RETRY_S", 0)
+    monkeypatch.setattr(testalert, "POLL_S", 0.05)
+
+
+def alert(name="KubeNodeNotReady", node="node-1", severity="critical", summary=""):
+    labels = {"alertname": name, "severity": severity, "object": f"node/{node}", "command": f"steer why node/{node}"}
+    return {
+        "labels": labels,
+        "annotations": {"summary": summary or f"Node {node} is not Ready", "description": "Look."},
+    }
+
+
+def seen(posts):
+    return [(post["status"], *(alert["labels"]["object"] for alert in post["alerts"])) for post in posts]
+
+
+async def test_each_kind_of_receiver_learns_the_fault_its_command_and_its_end(tmp_path):
+    async with inbox() as got:
+        urls = (f"{got.url}/hook", f"slack+{got.url}/slack", got.mail_url("ann:p%40ss@"))
+        async with alertmanager(tmp_path, Notifications(urls)) as server:
+            await server.post(alert())
+            await until(lambda: got.posts["/hook"] and got.posts["/slack"] and got.mails)
+            await server.post(alert() | ENDED)
+            await until(lambda: len(got.posts["/hook"]) == len(got.posts["/slack"]) == len(got.mails) == 2)
+    assert seen(got.posts["/hook"]) == [("firing", "node/node-1"), ("resolved", "node/node-1")]
+    assert got.posts["/hook"][0]["commonLabels"]["command"] == COMMAND
+    firing, resolved = (post["attachments"][0] for post in got.posts["/slack"])
+    assert (firing["title"], resolved["title"]) == ("Node node-1 is not Ready", "Resolved: Node node-1 is not Ready")
+    assert COMMAND in firing["text"]
+    assert [mail["Subject"] for mail in got.mails] == [
+        f"[Steersman] {firing['title']}",
+        f"[Steersman] {resolved['title']}",
+    ]
+    assert COMMAND in got.mails[0].get_body().get_content()
+    assert "RCPT TO:<ops+night@example.com>" in got.commands
+    assert "AUTH PLAIN " + base64.b64encode(b"\0ann\0p@ss").decode() in got.commands
+
+
+async def test_a_label_cannot_mention_a_slack_channel(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((f"slack+{got.url}/slack",))) as server:
+        await server.post(alert(summary="<!channel> & more"))
+        await until(lambda: got.posts["/slack"])
+    (message,) = got.posts["/slack"][0]["attachments"]
+    assert message["title"] == "&lt;!channel&gt; &amp; more"
+    assert "<" not in message["text"]
+
+
+async def test_watchdog_goes_only_to_the_heartbeat_and_info_to_nobody(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((f"{got.url}/hook",), f"{got.url}/beat")) as server:
+        await server.post(alert("Watchdog", "watchdog", "none"), alert(node="info", severity="info"))
+        await until(lambda: server.log.read_text().count("flushing") >= 2)
+        await server.post(alert())
+        await until(lambda: got.posts["/hook"] and got.posts["/beat"])
+    assert seen(got.posts["/hook"]) == [("firing", "node/node-1")]
+    assert seen(got.posts["/beat"]) == [("firing", "node/watchdog")]
+
+
+async def test_a_restart_repeats_no_message_and_still_sends_the_end_once(tmp_path):
+    async with inbox() as got:
+        notifications = Notifications((f"{got.url}/hook",))
+        for state in ({}, {}, ENDED, ENDED):
+            async with alertmanager(tmp_path, notifications) as server:
+                await server.post(alert() | state)
+                await until(lambda: "flushing" in server.log.read_text())
+                assert await server.test() == [""]
+    outage = [entry for entry in seen(got.posts["/hook"]) if entry[1] != "cluster"]
+    assert outage == [("firing", "node/node-1"), ("resolved", "node/node-1")]
+
+
+async def test_a_broken_receiver_fails_the_test_with_its_answer_and_stops_no_other(tmp_path):
+    async with inbox() as got:
+        urls = (
+            f"{got.url}/hook",
+            f"{got.url}/refuse/T0KEN-12345",
+            f"slack+{got.url}/refuse/T0KEN-67890",
+            got.mail_url(),
+        )
+        async with alertmanager(tmp_path, Notifications(urls, f"{got.url}/beat")) as server:
+            hook, refused, slack, mail, heartbeat = await server.test()
+            await server.post(alert())
+            await until(lambda: len(got.posts["/hook"]) == len(got.mails) == 2)
+    assert (hook, mail, heartbeat) == ("", "", "")
+    assert "404" in refused
+    assert "no_service" in slack
+    assert "T0KEN" not in refused + slack
+
+
+async def test_a_second_test_is_sent_too_and_does_not_count_the_first_ones_success(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((got.mail_url(),))) as server:
+        assert [await server.test(), await server.test(), len(got.mails)] == [[""], [""], 2]
+        got.greeting = b"554 go away\r\n"
+        (error,) = await server.test()
+    assert "go away" in error
+
+
+@pytest.mark.parametrize(
+    ("greeting", "change", "explanation"),
+    [
+        (b"", ("", ""), "EOF"),
+        (b"* OK IMAP4rev1 ready\r\n", ("", ""), "IMAP4rev1"),
+        (b"220 ready\r\n", ("&starttls=false", ""), "starttls=false"),
+    ],
+)
+async def test_a_mail_server_that_cannot_be_used_fails_the_test(tmp_path, greeting, change, explanation):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((got.mail_url().replace(*change),))) as server:
+        got.greeting = greeting
+        (error,) = await server.test()
+    assert explanation in error
+
+
+async def test_each_receiver_of_an_own_configuration_is_tested_and_none_gets_watchdog(tmp_path):
+    async with inbox() as got:
+        config = f"""
+            global: {{slack_api_url: "{got.url}/refuse/T0KEN-12345"}}
+            route: {{receiver: team, group_wait: 0s, routes: [{{matchers: [team=db], receiver: db}}]}}
+            receivers:
+              - {{name: "null"}}
+              - {{name: team, webhook_configs: [{{url: "{got.url}/hook"}}]}}
+              - {{name: db, slack_configs: [{{channel: "#db"}}]}}
+        """
+        async with alertmanager(tmp_path, Notifications(own_config=config)) as server:
+            await server.post(alert("Watchdog", "watchdog", "none"))
+            team, database = await server.test()
+            await server.post(alert())
+            await until(lambda: len(got.posts["/hook"]) >= 2)
+    assert (team, "no_service" in database, "T0KEN" in database) == ("", True, False)
+    assert seen(got.posts["/hook"]) == [("firing", "cluster"), ("firing", "node/node-1")]

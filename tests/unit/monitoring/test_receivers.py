@@ -1,0 +1,94 @@
+"""The options for notifications: what they mean, what is refused, and that no error shows a credential."""
+
+import pytest
+
+from monitoring.alertmanager import receivers, secrecy
+from monitoring.alertmanager.configuration import Notifications
+from monitoring.alertmanager.receivers import NotificationError
+from monitoring.options import choose_notifications
+
+INSTALLED = Notifications(("https://old.test/hook",), "https://beat.test/1")
+OWN = "{route: {receiver: a}, receivers: [{name: a, pagerduty_configs: [{routing_key: hunter2}]}]}"
+
+
+@pytest.mark.parametrize(
+    ("url", "description"),
+    [
+        ("https://ann:hunter2@hooks.test:8443/hunter2?key=hunter2", "webhook at hooks.test:8443"),
+        ("https://hooks.slack.com/services/T/B/hunter2", "Slack at hooks.slack.com"),
+        ("https://hooks.slack.com.example.test/hunter2", "webhook at hooks.slack.com.example.test"),
+        ("slack+http://[::1]:8065/hooks/hunter2", "Slack at [::1]:8065"),
+        ("smtp://a@b.test:hunter2@mail.test?from=a@b.test&to=c+d@e.test&to=f@e.test", "mail to c+d@e.test, f@e.test"),
+    ],
+)
+def test_a_url_selects_the_kind_of_receiver(url, description):
+    assert receivers.parse(url).describe() == description
+
+
+@pytest.mark.parametrize(("port", "starttls"), [("", True), (":25", True), (":465", False)])
+def test_mail_needs_starttls_except_on_the_port_that_has_tls_already(port, starttls):
+    assert receivers.parse(f"smtp://mail.test{port}?from=a@b.test&to=c@d.test").config["require_tls"] == starttls
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "",
+        "hooks.test/hunter2",
+        "ftp://hooks.test/hunter2",
+        "https://hooks.test/{{hunter2}}",
+        "smtp://ann:hunter2/x@mail.test?from=a@b.test&to=c@d.test",
+        "smtp://ann:hunter2%@mail.test?from=a@b.test&to=c@d.test",
+        "smtp://ann:hunter2@mail.test?from=a@b.test",
+        "smtp://ann@mail.test?from=a@b.test&to=c@d.test",
+        "smtp://mail.test?from=a@b.test&to=c@d.test&password=hunter2",
+        "smtp://mail.test?from=a@b.test&to=c@d.test%0ABcc:e@f.test",
+    ],
+)
+def test_a_bad_url_is_refused_without_its_credential(url):
+    with pytest.raises(NotificationError) as raised:
+        choose_notifications(INSTALLED, [url], None, None)
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("config", "problem"),
+    [
+        ("", "empty"),
+        ("route:\n  password: 'hunter2\n", "not valid YAML in line"),
+        ("global: {receivers: [{name: a}]}\nroute: {receiver: a}", "list of named receivers"),
+        (OWN.replace("receiver: a", "group_wait: 1s"), "route.receiver"),
+        ("{route: {receiver: a}, receivers: [{name: a}]}", "no receiver"),
+    ],
+)
+def test_a_configuration_that_would_send_nothing_is_refused(config, problem):
+    with pytest.raises(NotificationError, match=problem) as raised:
+        choose_notifications(INSTALLED, [], config, None)
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("options", "chosen"),
+    [
+        (([], None, None), INSTALLED),
+        ((["https://new.test"], None, None), Notifications(("https://new.test",), INSTALLED.heartbeat_url)),
+        ((["none"], None, None), Notifications((), INSTALLED.heartbeat_url)),
+        (([], None, "none"), Notifications(INSTALLED.urls)),
+        (([], OWN, None), Notifications((), INSTALLED.heartbeat_url, OWN)),
+    ],
+)
+def test_an_option_replaces_only_its_own_setting(options, chosen):
+    assert choose_notifications(INSTALLED, *options) == chosen
+
+
+@pytest.mark.parametrize("options", [(["none", "https://a.test"], None, None), (["https://a.test"], OWN, None)])
+def test_options_that_contradict_each_other_are_refused(options):
+    with pytest.raises(NotificationError):
+        choose_notifications(INSTALLED, *options)
+
+
+def test_an_answer_that_quotes_a_key_of_an_own_configuration_is_redacted():
+    answer = 'Post "https://ann:pw@events.test/v2?k=1": 400: invalid key hunter2'
+    assert (
+        secrecy.redact(answer, Notifications(own_config=OWN)) == 'Post "https://events.test": 400: invalid key <hidden>'
+    )
