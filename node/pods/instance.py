@@ -19,6 +19,7 @@ from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
 from steersman_common.cancellation import cancel_and_wait
 from steersman_common.kubelet import backoff
+from steersman_common.kubelet.phase import is_sidecar
 from steersman_common.kubelet.state import GracePeriod, Running, StopProgress
 from steersman_common.newdefaults import KUBELET_RULES
 
@@ -85,6 +86,10 @@ class RunningInstance:
         """Run the postStart hook, and then start the probes."""
         spec, local = self._worker.spec, self._local
         if local.is_post_start_pending and not await self._passes_post_start():
+            return
+        if spec.name in self._pod.local.init and not is_sidecar(spec):
+            local.ready = False  # until it has succeeded
+            self.changed()
             return
         self._prober = Prober(resolved_probes(self._host, spec), local, self._target, self._host, self, self._age())
         self._prober.start(is_stopping=self._is_stopping())

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Protocol
 
 from node.pods import httpclient, httprequest
-from node.runtime.interface import Runtime, RuntimeFailure
+from node.runtime.interface import ExecProcess, Runtime, RuntimeFailure
 from steersman.types.core import (
     Container,
     GRPCAction,
@@ -134,25 +134,26 @@ def _port_at_pod_ip(action: Action, container: Container) -> int | None:
 
 
 async def _check(probe: Probe, target: Target) -> ProbeResult:
+    timeout_s = max(1, probe.timeout_seconds)
+    if probe.exec is not None:
+        return await _exec(probe.exec.command, target, timeout_s)
     if probe.http_get is not None:
-        return await _result_of(_http_probe(probe, probe.http_get, target))
+        return await _result_of(_http_probe(probe.http_get, target, timeout_s))
     try:
-        async with asyncio.timeout(max(1, probe.timeout_seconds)):
+        async with asyncio.timeout(timeout_s):
             if probe.grpc is not None:
                 return await _grpc(probe.grpc, target.address)
-            return await _result_of(_exec_or_connect(probe, target))
+            return await _result_of(_tcp(probe, target))
     except TimeoutError:
-        if probe.exec is not None:
-            return ProbeResult(
-                False, f'command timed out: "{" ".join(probe.exec.command)}" timed out after {probe.timeout_seconds}s'
-            )
         return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
 
 
 async def _run_hook(hook: LifecycleHandler, warn: Warn, target: Target) -> ProbeResult:
+    if hook.exec is not None:
+        return await _exec(hook.exec.command, target, None)
     if hook.http_get is not None:
         return await _result_of(_http_hook(hook.http_get, target, warn))
-    return await _result_of(_exec_or_connect(hook, target))
+    return await _result_of(_tcp(hook, target))
 
 
 async def _result_of(attempt: Awaitable[ProbeResult]) -> ProbeResult:
@@ -164,28 +165,38 @@ async def _result_of(attempt: Awaitable[ProbeResult]) -> ProbeResult:
         return ProbeResult(False, str(error), unknown=True)
 
 
-async def _exec_or_connect(action: Action, target: Target) -> ProbeResult:
-    if action.exec is not None:
-        return await _exec(action.exec.command, target)
-    if action.tcp_socket is not None:
-        port = port_number(target.container, action.tcp_socket.port)
-        return await _tcp(action.tcp_socket.host or target.address, port)
-    return ProbeResult(True)
-
-
-async def _exec(command: Sequence[str], target: Target) -> ProbeResult:
+async def _exec(command: Sequence[str], target: Target, timeout_s: float | None) -> ProbeResult:
+    """Run a command. Its timeout ends with its exit, because its children may keep the output open for longer."""
     output = bytearray()
+
+    async def collect(process: ExecProcess) -> None:
+        async for _, data in process.output():
+            output.extend(data[: MAX_MESSAGE - len(output)])
+
     try:
-        async with await target.runtime.exec(target.container_id, command) as process:
-            async for _, data in process.output():
-                output += data[: MAX_MESSAGE - len(output)]
-            code = await process.wait()
+        async with (
+            asyncio.timeout(timeout_s) as timeout,
+            await target.runtime.exec(target.container_id, command) as process,
+        ):
+            collecting = asyncio.ensure_future(collect(process))
+            try:
+                code = await process.wait()
+                if not timeout.expired():
+                    timeout.reschedule(None)
+                await collecting
+            finally:
+                collecting.cancel()
+    except TimeoutError:
+        return ProbeResult(False, f'command timed out: "{" ".join(command)}" timed out after {timeout_s}s')
     except RuntimeFailure as error:
         return ProbeResult(False, error.message, unknown=True)
     return ProbeResult(code == 0, output.decode("utf-8", "replace"))
 
 
-async def _tcp(host: str, port: int) -> ProbeResult:
+async def _tcp(action: Action, target: Target) -> ProbeResult:
+    if action.tcp_socket is None:
+        return ProbeResult(True)
+    host, port = action.tcp_socket.host or target.address, port_number(target.container, action.tcp_socket.port)
     try:
         _, writer = await asyncio.open_connection(host, port)
     except OSError as error:
@@ -194,13 +205,13 @@ async def _tcp(host: str, port: int) -> ProbeResult:
     return ProbeResult(True)
 
 
-async def _http_probe(probe: Probe, action: HTTPGetAction, target: Target) -> ProbeResult:
+async def _http_probe(action: HTTPGetAction, target: Target, timeout_s: float) -> ProbeResult:
     """Run an HTTP probe. A redirect to another host counts as success, with a warning.
 
     As under the kubelet, a response whose body hangs or breaks off neither passes nor counts as a failure.
     """
     request = httprequest.build(action, _server(action, target), is_hook=False)
-    response = await httpclient.get(request, max(1, probe.timeout_seconds), is_status_enough=target.is_status_enough)
+    response = await httpclient.get(request, timeout_s, is_status_enough=target.is_status_enough)
     if response.body_error and not target.is_status_enough:
         return ProbeResult(False, response.body_error, unknown=True)
     if 300 <= response.status < 400:

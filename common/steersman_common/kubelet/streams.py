@@ -37,11 +37,13 @@ def no_previous_instance(pod: Pod, name: str) -> RefusedError:
 
 
 def log_instance(pod: Pod, name: str, state: ContainerLocal | None, *, previous: bool) -> str:
-    """Return the ID of the instance whose log is requested, or "" if there is no previous instance.
+    """Return the ID of the instance whose log is requested.
 
     Raises:
-        RefusedError: the container has not started yet.
+        RefusedError: the container has not started yet, or has no previous instance.
     """
+    if previous and (state is None or state.last is None):
+        raise no_previous_instance(pod, name)
     if state is None:
         raise _waiting_error(pod, name, default_waiting_state(pod).reason)
     if previous:

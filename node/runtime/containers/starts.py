@@ -140,7 +140,7 @@ class ContainerStarter:
     async def _pid_namespace_of(self, spec: ContainerSpec) -> int:
         """Return the process whose PID namespace the container joins, or 0 if it gets its own.
 
-        An ephemeral container joins its target. With shareProcessNamespace, containers join the pause process.
+        With shareProcessNamespace, containers join the pause process. Otherwise an ephemeral container joins its target.
         """
         if spec.pid_namespace_of:
             owner = self._containers.entries.get(spec.pid_namespace_of)
@@ -148,7 +148,7 @@ class ContainerStarter:
                 raise RuntimeFailure(CREATE_CONTAINER_ERROR, "the container whose PID namespace it shares has exited")
             return owner.container.pid
         siblings = self._containers.of_pod(spec.key.pod_uid)
-        if spec.target:
+        if spec.target and not (spec.sandbox.share_pid or spec.sandbox.host_pid):
             for container in siblings:
                 if container.key.container == spec.target and container.pid:
                     return container.pid

@@ -59,10 +59,10 @@ def timestamp(when: dt.datetime) -> str:
 
 
 def frame(data: bytes, stream: Stream, time: str) -> bytes:
-    """Format raw output as CRI log lines."""
+    """Format raw output as CRI log lines. As in containerd, a carriage return before a line feed is dropped."""
     full = f"{time} {stream} F ".encode()
     part = f"{time} {stream} P ".encode()
-    *lines, rest = data.split(b"\n")
+    *lines, rest = data.replace(b"\r\n", b"\n").split(b"\n")
     out: list[bytes] = []
     for line in lines:
         while len(line) > MAX_PART_BYTES:

@@ -13,7 +13,7 @@ from control.registry.codec import copy
 from control.registry.documents import copy_fields
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.containers import PodContext
-from control.registry.kinds.pods.lifecycle import FINISHED, MIRROR
+from control.registry.kinds.pods.lifecycle import MIRROR
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
@@ -48,9 +48,6 @@ def _names(containers: Sequence[Document]) -> list[str | None]:
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     requested, stored = new["spec"], old["spec"]
-    if old.get("status", {}).get("phase") in FINISHED:
-        errors.forbidden("", "a pod that has finished cannot be resized")
-        return
     if (
         stored.get("nodeSelector", {}).get("kubernetes.io/os") == "windows"
         or stored.get("os", {}).get("name") == "windows"

@@ -31,6 +31,10 @@ def test_lines_are_written_in_the_form_of_cri_logs():
     )
 
 
+def test_only_a_carriage_return_that_ends_a_line_is_dropped():
+    assert frame(b"a\r\nb\rc\n", "stdout", TIME) == f"{TIME} stdout F a\n{TIME} stdout F b\rc\n".encode()
+
+
 def test_times_have_nine_digits_and_compare_as_text():
     times = [dt.datetime(2026, 1, 2, 3, 4, 5, us, tzinfo=dt.UTC) for us in (0, 9, 678901, 999999)]
     assert timestamp(times[2]) == TIME
