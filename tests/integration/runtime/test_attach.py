@@ -127,6 +127,12 @@ async def test_a_container_added_later_sees_the_processes_of_its_target(bench):
     assert "sleep 4711" not in await bench.output_of("ps", sandbox=sandbox, container="apart")
 
 
+async def test_a_container_added_later_needs_no_running_target_if_the_pod_shares_its_processes(bench):
+    sandbox = await bench.sandbox(share_pid=True)
+    await bench.ended("true", sandbox=sandbox)
+    assert "/pause" in await bench.output_of("ps", sandbox=sandbox, container="debugger", target="main")
+
+
 async def test_a_port_is_dialled_inside_the_pod_and_refusals_say_what_each_address_did(bench):
     sandbox = await bench.sandbox()
     container = await bench.run("sh", "-c", "echo ready; nc -l -p 8080 -e cat", sandbox=sandbox)

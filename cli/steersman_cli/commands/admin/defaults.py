@@ -207,8 +207,15 @@ async def _forecast_strict_mesh(client: AsyncClient) -> list[str]:
     return effects
 
 
-async def _forecast_kubelet_rules(_client: AsyncClient) -> list[str]:
-    return ["Each container gets the rules when it next starts."]
+async def _forecast_kubelet_rules(client: AsyncClient) -> list[str]:
+    hooks = [
+        f"pod/{pod.name} -n {pod.namespace} cannot start if the postStart hook of container {container.name} "
+        "waits for a later container"
+        for pod in await client.list(Pod)
+        for container in pod.spec.containers[:-1]
+        if container.lifecycle is not None and container.lifecycle.post_start is not None
+    ]
+    return ["Each container gets the rules when it next starts.", *hooks]
 
 
 # For each default, the function that lists its effects on existing objects.
