@@ -32,7 +32,6 @@ from node.flags import pressure as pressure_flags
 from node.flags import pulls as pull_flags
 from node.flags import registration as registration_flags
 from node.flags.listening import listener_options
-from node.host import sysctls
 from node.host.isolation import keep_running
 from node.kubeletapi.listeners import Listeners
 from node.network import hostipv6
@@ -47,7 +46,7 @@ from node.runtime.stdio import standby
 from node.settings.agent import MAX_PODS, METRICS_INTERVAL_S, AgentConfig
 from node.volumes.csi import manager as csi
 from steersman.clock import SystemClock, SystemEntropy
-from steersman_common import logs, memory
+from steersman_common import logs, memory, sysctls
 from steersman_common.ipfamilies import IPV4, IPV6, canonical, family_of
 from steersman_common.relocation import Location
 

@@ -1,9 +1,19 @@
 """The kernel parameters that a pod may set: those that affect nothing outside it.
 
+A pod that requests an unsafe sysctl is rejected, unless the node allows that sysctl.
+
 Source of the list: Kubernetes' pkg/kubelet/sysctl/safe_sysctls.go.
 """
 
-from typing import Final
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from steersman.types.core import Pod
 
 SAFE: Final = frozenset(
     (
@@ -23,3 +33,37 @@ SAFE: Final = frozenset(
 )
 # The prefixes of the parameters that belong to an IPC namespace.
 IPC_PREFIXES: Final = ("kernel.sem", "kernel.msg", "kernel.shm", "fs.mqueue.")
+
+
+def requested(pod: Pod) -> tuple[tuple[str, str], ...]:
+    """Return a pod's sysctls as (dotted name, value)."""
+    context = pod.spec.security_context
+    return (
+        tuple((sysctl["name"].replace("/", "."), sysctl.get("value", "")) for sysctl in context.sysctls)
+        if context
+        else ()
+    )
+
+
+def parse_allowed(flags: Iterable[str]) -> tuple[str, ...]:
+    """Parse the values of --allowed-unsafe-sysctls. Raises ValueError."""
+    patterns = tuple(",".join(flags).replace("/", ".").replace(",", " ").split())
+    for pattern in patterns:
+        if not re.fullmatch(r"[a-z0-9_.-]+\*?", pattern) or not pattern.startswith(("net.", *IPC_PREFIXES)):
+            raise ValueError(
+                f"the sysctl {pattern!r} is not known to be namespaced. A name must start with one of net., "
+                f"{', '.join(IPC_PREFIXES)} and may end in '*'. Set other sysctls on the host"
+            )
+    return patterns
+
+
+def forbidden(pod: Pod, allowed: Collection[str]) -> str:
+    """Return the rejection message for a pod with an unsafe sysctl that is not allowed, or ""."""
+    names = [name for name, _ in requested(pod) if not any(fnmatchcase(name, pattern) for pattern in (*SAFE, *allowed))]
+    if not names:
+        return ""
+    try:
+        fix = f"start the node's agent with --allowed-unsafe-sysctls={','.join(parse_allowed(names))}"
+    except ValueError as error:
+        fix = str(error)
+    return f'forbidden sysctl: "{names[0]}" not allowlisted: {fix}'

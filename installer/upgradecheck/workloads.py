@@ -11,11 +11,13 @@ from typing import Final, NamedTuple
 
 from control.registry.kinds.pods import lifecycle
 from installer.upgradecheck.state import Affected, Cluster, label
-from node.pods import admission, storage
+from node.pods import storage
 from steersman.document import Document
 from steersman.types import KubeObject, Pod
 from steersman.types.core import Container
 from steersman_cli.compose.convert import PROJECT
+from steersman_common.kubelet import admission
+from steersman_common.kubelet.security import security_contexts
 from steersman_common.podresources import sidecars
 
 KINDS: Final = (
@@ -135,7 +137,7 @@ def apparmor(cluster: Cluster) -> Iterator[Affected]:
     for name, pod, nodes in workloads(cluster):
         if admission.needs_apparmor(pod):
             yield Affected(name)
-            profiles = {context.apparmor_profile for context in admission.security_contexts(pod)} - {""}
+            profiles = {context.apparmor_profile for context in security_contexts(pod)} - {""}
             for node, facts in cluster.facts(nodes or [node.name for node in cluster.nodes]):
                 if facts.values("apparmor_enabled") != ["Y"] or not facts.values("apparmor_parser"):
                     yield Affected(f"{name}: {node} has no AppArmor", breaks=bool(nodes))
@@ -146,7 +148,7 @@ def apparmor(cluster: Cluster) -> Iterator[Affected]:
 def selinux(cluster: Cluster) -> Iterator[Affected]:
     """Find workloads that set seLinuxOptions."""
     for name, pod, _ in workloads(cluster):
-        if any(context.selinux for context in admission.security_contexts(pod)):
+        if any(context.selinux for context in security_contexts(pod)):
             yield Affected(name)
 
 

@@ -1,57 +1,15 @@
-"""Kernel parameters of a pod's own namespaces (securityContext.sysctls).
-
-Safe sysctls affect nothing outside the pod. A pod that requests an unsafe sysctl is rejected, unless the node allows
-that sysctl.
-"""
+"""Sets the kernel parameters of a pod's own namespaces (securityContext.sysctls)."""
 
 from __future__ import annotations
 
-import re
 import subprocess
-from collections.abc import Collection, Container, Iterable
-from fnmatch import fnmatchcase
+from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Final
 
 from node.host.mounts import enter
-from steersman.types.core import Pod
-from steersman_common.sysctls import IPC_PREFIXES, SAFE
 
 ROOT: Final = Path("/proc/sys")
-
-
-def requested(pod: Pod) -> tuple[tuple[str, str], ...]:
-    """Return a pod's sysctls as (dotted name, value)."""
-    context = pod.spec.security_context
-    return (
-        tuple((sysctl["name"].replace("/", "."), sysctl.get("value", "")) for sysctl in context.sysctls)
-        if context
-        else ()
-    )
-
-
-def parse_allowed(flags: Iterable[str]) -> tuple[str, ...]:
-    """Parse the values of --allowed-unsafe-sysctls. Raises ValueError."""
-    patterns = tuple(",".join(flags).replace("/", ".").replace(",", " ").split())
-    for pattern in patterns:
-        if not re.fullmatch(r"[a-z0-9_.-]+\*?", pattern) or not pattern.startswith(("net.", *IPC_PREFIXES)):
-            raise ValueError(
-                f"the sysctl {pattern!r} is not known to be namespaced. A name must start with one of net., "
-                f"{', '.join(IPC_PREFIXES)} and may end in '*'. Set other sysctls on the host"
-            )
-    return patterns
-
-
-def forbidden(pod: Pod, allowed: Collection[str]) -> str:
-    """Return the rejection message for a pod with an unsafe sysctl that is not allowed, or ""."""
-    names = [name for name, _ in requested(pod) if not any(fnmatchcase(name, pattern) for pattern in (*SAFE, *allowed))]
-    if not names:
-        return ""
-    try:
-        fix = f"start the node's agent with --allowed-unsafe-sysctls={','.join(parse_allowed(names))}"
-    except ValueError as error:
-        fix = str(error)
-    return f'forbidden sysctl: "{names[0]}" not allowlisted: {fix}'
 
 
 def needs_interface(name: str) -> bool:

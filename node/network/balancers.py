@@ -14,11 +14,11 @@ from typing import Final
 from net.view import NodeEndpoint
 from node.checks import ports as sockets
 from node.host.isolation import Sleep
-from node.pods.hostports import ports_of
 from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types import Service
 from steersman_common.ingressproxy import USER as ENVOY_USER
+from steersman_common.kubelet.admission import ports_of
 from steersman_common.nodebalancer import condition_of, format_ports, port_name
 
 log = logging.getLogger(__name__)

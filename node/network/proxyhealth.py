@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Final
 
 from node.host.isolation import Sleep
-from node.pods.hostports import ports_of
 from node.state.assignments import Assignments
 from steersman_common import proxyhealth
+from steersman_common.kubelet.admission import ports_of
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.newdefaults import is_on
 from steersman_common.proxyhealth import ProxyHealth

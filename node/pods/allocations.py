@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from node.podspec.resources import pod_requests
 from steersman import quantity
 from steersman.types.core import Pod
+from steersman_common.kubelet.admission import lacks_capacity
 from steersman_common.podresources import GUARANTEED, qos_class
 
 DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
@@ -59,8 +60,7 @@ class Allocations:
         increases = {name: amount for name, amount in pod_requests(pod).items() if amount > current.get(name, 0)}
         capacity = {name: quantity.amount(name, allocatable.get(name, "0")) for name in increases}
         for name, amount in increases.items():
-            if amount > capacity[name]:
-                message = f"Node didn't have enough capacity: {name}, requested: {amount}, capacity: {capacity[name]}"
+            if message := lacks_capacity(name, amount, allocatable):
                 return Refusal(INFEASIBLE, message, name)
         for name, amount in increases.items():
             used = sum(amounts[name] for uid, amounts in self._allocated.items() if uid != pod.uid)

@@ -33,7 +33,7 @@ from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
 from node.pods.owners import Owner
 from node.pods.spec import container_spec as build_spec
-from node.pods.spec import image_volume_warning, key_of, options_for
+from node.pods.spec import key_of
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
@@ -44,6 +44,7 @@ from steersman_common.kubelet import backoff
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.events import Annotations
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar
+from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
 from steersman_common.newdefaults import KUBELET_RULES
@@ -317,8 +318,9 @@ class ContainerWorker:
         if is_restart:
             local.restart_count += 1
             local.is_restart_pending = True
-        elif message := image_volume_warning(self.pod.pod, spec, container_spec):
-            self.event("ImageVolumeNotKept", message, warning=True)
+        else:
+            for reason, message in container_spec.warnings:
+                self.event(reason, message, warning=True)
         if isinstance(local.state, Terminated):
             local.last = local.state
         local.state = default_waiting_state(self.pod.pod)

@@ -43,6 +43,16 @@ def pull_secrets(pod: Pod, image: str, secrets: Mapping[str, Secret]) -> tuple[r
     return tuple(matching_auths(image, entries))
 
 
+def missing_pull_secrets(pod: Pod, secrets: Mapping[str, Secret]) -> str:
+    """Return the kubelet's warning about imagePullSecrets that do not exist, or ""."""
+    names = [
+        ref.name for ref in pod.spec.image_pull_secrets if ref.name and f"{pod.namespace}/{ref.name}" not in secrets
+    ]
+    if not names:
+        return ""
+    return f"Unable to retrieve some image pull secrets ({', '.join(names)}); attempting to pull the image may not succeed."
+
+
 def docker_configs(kubelet_dir: Path) -> tuple[Path, ...]:
     """Return the paths of the node's Docker configurations: the kubelet's, and that of the agent's user."""
     return kubelet_dir / "config.json", Path.home() / ".docker/config.json"

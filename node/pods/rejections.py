@@ -15,7 +15,7 @@ from steersman_common.kubelet import backoff
 # This many pods are rejected without back-off, because the scheduler may not have seen the node's taint yet.
 IMMEDIATE_REJECTIONS: Final = 10
 # These reasons are unknown to the scheduler or permanent, so only the first rejection is immediate.
-LASTING_REASONS: Final = ("AppArmor", "OutOf", "PodOS", "SysctlForbidden")
+LASTING_REASONS: Final = ("AppArmor", "NodeAffinity", "OutOf", "PodOS", "SysctlForbidden")
 
 
 class Rejections:

@@ -11,17 +11,21 @@ from typing import Final
 
 from node.host import sysctls
 from node.host.isolation import in_thread
-from node.pods import readdressing
+from node.pods import admission, readdressing
 from node.pods.bounds import bounds
 from node.pods.context import PodContext, Stopping
+from node.pods.credentials import missing_pull_secrets
 from node.podspec import etcfiles
 from node.runtime import interface as rt
-from node.volumes.interface import mounted
 from steersman._files import write_atomically
 from steersman.clock import rfc3339
 from steersman_common.containeroptions import valid_options_of
+from steersman_common.kubelet.hostnames import kernel_name
+from steersman_common.kubelet.obstacles import Step
 from steersman_common.kubelet.state import Running, Terminated
+from steersman_common.kubelet.volumemounts import mounted
 from steersman_common.references import claim_names
+from steersman_common.sysctls import requested as requested_sysctls
 
 ASSIGNMENTS_WAIT_S: Final = 15.0  # if the control plane is down, pods with claims start this much later after a reboot
 ASSIGNMENTS_POLL_S: Final = 0.25
@@ -31,15 +35,12 @@ async def set_up(context: PodContext) -> None:
     """Make one attempt to set up the sandbox. Raises Stopping, or the error of the step that failed."""
     host, pod, local = context.host, context.pod, context.local
     clock, phase = host.clock.monotonic, host.metrics.phase
-    hostname = etcfiles.kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
-    if len(hostname) > etcfiles.KERNEL_NAME_MAX:
-        raise rt.RuntimeFailure(
-            rt.CREATE_SANDBOX_ERROR,
-            f"FQDN {hostname} is too long ({etcfiles.KERNEL_NAME_MAX} characters is the max, "
-            f"{len(hostname)} characters requested)",
-        )
+    hostname = kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
+    if obstacle := admission.obstacle(host, pod, Step.SANDBOX):
+        raise rt.RuntimeFailure(rt.CREATE_SANDBOX_ERROR, obstacle.message)
+    runtime_handler = _runtime_handler(context)
     own_network = not pod.spec.host_network
-    interface_sysctls = [(name, value) for name, value in sysctls.requested(pod) if sysctls.needs_interface(name)]
+    interface_sysctls = [(name, value) for name, value in requested_sysctls(pod) if sysctls.needs_interface(name)]
     if readdressing.is_needed(context):
         await readdressing.leave_old_range(context)
     if own_network and not local.ip:
@@ -63,8 +64,8 @@ async def set_up(context: PodContext) -> None:
                 host_pid=pod.spec.host_pid,
                 share_pid=pod.spec.share_process_namespace,
                 user_namespace=not pod.spec.host_users,
-                runtime=_runtime_handler(context),
-                sysctls=tuple(sysctl for sysctl in sysctls.requested(pod) if sysctl not in interface_sysctls),
+                runtime=runtime_handler,
+                sysctls=tuple(sysctl for sysctl in requested_sysctls(pod) if sysctl not in interface_sysctls),
                 resources=bounds(pod, local),
             )
         )
@@ -90,6 +91,8 @@ async def set_up(context: PodContext) -> None:
     await set_up_volumes(context, resumed=local.sandbox_ready, is_running=is_running)
     _write_etc_files(context)
     phase.labels("volumes").observe(clock() - attached_at)
+    if not local.sandbox_ready and (warning := missing_pull_secrets(pod, host.assignments.secrets)):
+        host.events.pod(pod, "FailedToRetrieveImagePullSecret", warning, warning=True)
     local.sandbox_ready = True
     if local.readdressed:
         await readdressing.restart_containers(context)
@@ -127,27 +130,24 @@ async def set_up_volumes(context: PodContext, *, resumed: bool = False, is_runni
 def _runtime_handler(context: PodContext) -> str:
     """Return the handler of the pod's RuntimeClass, or "" for the default runtime."""
     name = context.pod.spec.runtime_class_name
-    runtime_class = context.host.assignments.objects["RuntimeClass"].get(name)
-    if name and runtime_class is None:
-        raise rt.RuntimeFailure(rt.CREATE_SANDBOX_ERROR, f'RuntimeClass "{name}" not found')
-    return runtime_class.handler if runtime_class is not None else ""
+    return str(context.host.assignments.objects["RuntimeClass"][name].handler) if name else ""
 
 
 def _write_etc_files(context: PodContext) -> None:
     """Write the files that containers mount as /etc/hostname, /etc/hosts and /etc/resolv.conf."""
     pod, cluster = context.pod, context.host.cluster
     directory = context.directory()
-    contents = {
-        "resolv.conf": etcfiles.resolv_conf(
-            pod, cluster.dns_ip, cluster.cluster_domain, context.host.node.resolv_conf.read()
-        )
-    }
+    resolver = etcfiles.resolv_conf(pod, cluster.dns_ip, cluster.cluster_domain, context.host.node.resolv_conf.read())
+    if not context.local.sandbox_ready:
+        for warning in resolver.warnings:
+            context.host.events.pod(pod, "DNSConfigForming", warning, warning=True)
+    contents = {"resolv.conf": resolver.text}
     if pod.spec.host_network:
         contents["hosts"] = etcfiles.host_network_hosts(pod, Path("/etc/hosts").read_text("utf-8", "replace"))
     else:
         contents["hosts"] = etcfiles.hosts(pod, context.local.ip, cluster.cluster_domain, context.local.second_ip)
     contents["hosts"] += etcfiles.extra_hosts(pod, context.host.node.ip)
-    contents["hostname"] = etcfiles.kernel_name(pod, cluster.cluster_domain, context.host.node.hostname) + "\n"
+    contents["hostname"] = kernel_name(pod, cluster.cluster_domain, context.host.node.hostname) + "\n"
     for name, text in contents.items():
         path = directory / name
         if not path.exists() or context.local.readdressed:

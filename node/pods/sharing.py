@@ -24,10 +24,11 @@ from typing import Final
 from node.pods import owners, sandbox
 from node.pods.context import PodContext, Stopping
 from node.pods.owners import Owner
-from node.podspec import etcfiles
 from node.runtime import interface as rt
 from steersman_common.containeroptions import NamespaceKind, valid_options_of
 from steersman_common.kubelet import backoff
+from steersman_common.kubelet.hostnames import kernel_name
+from steersman_common.kubelet.volumemounts import resolve_mounts
 
 log = logging.getLogger(__name__)
 
@@ -101,12 +102,11 @@ def joined_spec(context: PodContext, spec: rt.ContainerSpec, joined: Mapping[Nam
             raise rt.RuntimeFailure(rt.CREATE_CONTAINER_ERROR, message)
         spec = replace(spec, labels=(*spec.labels, (_JOINED + kind, container.container_id)))
         if kind == "network":
-            hostname = etcfiles.kernel_name(owner.pod, host.cluster.cluster_domain, host.node.hostname)
+            hostname = kernel_name(owner.pod, host.cluster.cluster_domain, host.node.hostname)
             spec = replace(
                 spec,
                 sandbox=replace(spec.sandbox, netns=owner.sandbox.netns),
                 hostname=hostname,
-                env=(("HOSTNAME", hostname), *spec.env[1:]),
                 mounts=tuple(_owners_file(context, owner, mount) for mount in spec.mounts),
             )
         elif kind == "ipc":
@@ -132,7 +132,8 @@ def _owners_volume(context: PodContext, owner: Owner, path: str) -> rt.Mount | N
     container = owner.pod.spec.containers[0]
     if all(mount.mount_path != path for mount in container.volume_mounts):
         return None
-    return next(mount for mount in context.host.volumes.mounts(owner.pod, container, {}) if mount.destination == path)
+    mounts = [mount for mount in resolve_mounts(owner.pod, container, {}) if mount.destination == path]
+    return context.host.volumes.mounts(owner.pod, mounts)[-1]
 
 
 async def follow_owners(context: PodContext, renew: Callable[[str, str], None]) -> None:

@@ -9,8 +9,10 @@ from typing import Final
 
 import msgspec
 
+from node.pods import admission
 from node.pods.context import PodContext
 from steersman_common import podfeatures
+from steersman_common.kubelet.obstacles import Step
 
 RECHECK_S: Final = 5.0  # how soon a waiting pod starts after the default is turned off
 
@@ -20,14 +22,14 @@ async def wait_for_features(context: PodContext, document: bytes) -> None:
     host, local = context.host, context.local
     if local.sandbox_ready or local.every():
         return
-    features = podfeatures.missing(msgspec.json.decode(document)["spec"])
+    spec = msgspec.json.decode(document)["spec"]
+    features = podfeatures.missing(spec)
     if not features:
         local.unsupported = ""  # an earlier release may have lacked a feature
         return
     while True:
-        # An agent that starts without the control plane may not know the cluster's defaults yet.
-        is_known = "kube-system" in host.assignments.objects["Namespace"]
-        message = podfeatures.why_waiting(features, has_default=host.has_default(podfeatures.WAIT) or not is_known)
+        obstacle = admission.obstacle(host, context.pod, Step.FEATURES, spec)
+        message = obstacle.message if obstacle is not None else ""
         if message != local.unsupported:
             local.unsupported = message
             context.changed(urgent=True)

@@ -6,37 +6,25 @@ Source: k8s.io/kubernetes/pkg/kubelet/kubelet_pods.go and network/dns.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from net.dns.resolvconf import ResolverConfig, reachable_from_pods
 from steersman.types.core import Pod
 from steersman_common.containeroptions import HOST_GATEWAY, valid_options_of
 from steersman_common.ipfamilies import family_of
+from steersman_common.kubelet.hostnames import fqdn, hostname
 
 MAX_NAMESERVERS = 3  # glibc ignores any further nameservers
 MAX_SEARCH_PATHS = 32
-HOSTNAME_MAX = 63  # the length of one DNS label
-KERNEL_NAME_MAX = 64  # the kernel's limit on the length of a host name
+MAX_SEARCH_LINE = 2048  # characters
+MAX_DOMAIN = 253
 
 
-def hostname(pod: Pod) -> str:
-    """Return the pod's host name: from its spec, or else its name, truncated to one DNS label."""
-    if pod.spec.hostname_override:
-        return pod.spec.hostname_override
-    return (pod.spec.hostname or pod.name)[:HOSTNAME_MAX].rstrip("-.")
+class PodResolvConf(NamedTuple):
+    """The text of /etc/resolv.conf, and warnings about the entries that did not fit."""
 
-
-def fqdn(pod: Pod, cluster_domain: str) -> str:
-    """Return the pod's full name under its subdomain, or "" when it has none."""
-    if not pod.spec.subdomain or pod.spec.hostname_override:
-        return ""
-    return f"{hostname(pod)}.{pod.spec.subdomain}.{pod.namespace}.svc.{cluster_domain}"
-
-
-def kernel_name(pod: Pod, cluster_domain: str, node: str) -> str:
-    """Return what `hostname` prints in the pod: the FQDN with setHostnameAsFQDN, or the node's name with hostNetwork."""
-    if pod.spec.host_network:
-        return node
-    return (fqdn(pod, cluster_domain) if pod.spec.set_hostname_as_fqdn else "") or hostname(pod)
+    text: str
+    warnings: list[str]
 
 
 def hosts(pod: Pod, ip: str, cluster_domain: str, second_ip: str = "") -> str:
@@ -76,7 +64,7 @@ def _unique(words: Sequence[str]) -> list[str]:
     return list(dict.fromkeys(words))
 
 
-def resolv_conf(pod: Pod, dns_ip: str, cluster_domain: str, host: ResolverConfig) -> str:
+def resolv_conf(pod: Pod, dns_ip: str, cluster_domain: str, host: ResolverConfig) -> PodResolvConf:
     """/etc/resolv.conf by the pod's dnsPolicy and dnsConfig.
 
     A nameserver that only the host can reach, such as systemd-resolved's 127.0.0.53, is replaced by the cluster's DNS
@@ -105,12 +93,31 @@ def resolv_conf(pod: Pod, dns_ip: str, cluster_domain: str, host: ResolverConfig
         nameservers += pod.spec.dns_config.nameservers
         searches += pod.spec.dns_config.searches
         options |= {option.name: option.value for option in pod.spec.dns_config.options}
-    lines = []
-    if searches:
-        lines.append("search " + " ".join(_unique(searches)[:MAX_SEARCH_PATHS]))
-    lines += [f"nameserver {address}" for address in _unique(nameservers)[:MAX_NAMESERVERS]]
-    if options:
-        lines.append(
-            "options " + " ".join(name if value is None else f"{name}:{value}" for name, value in options.items())
+    nameservers, searches = _unique(nameservers), _unique(searches)
+    kept_nameservers = nameservers[:MAX_NAMESERVERS]
+    kept_searches = _searches_within_limits(searches)
+    warnings = []
+    if kept_nameservers != nameservers:
+        warnings.append(
+            "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: "
+            + " ".join(kept_nameservers)
         )
-    return "\n".join(lines) + "\n"
+    if kept_searches != searches:
+        warnings.append(
+            "Search Line limits were exceeded, some search paths have been omitted, the applied search line is: "
+            + " ".join(kept_searches)
+        )
+    lines = []
+    if kept_searches:
+        lines.append("search " + " ".join(kept_searches))
+    lines += [f"nameserver {address}" for address in kept_nameservers]
+    if options:
+        lines.append("options " + " ".join(f"{name}:{value}" if value else name for name, value in options.items()))
+    return PodResolvConf("\n".join(lines) + "\n", warnings)
+
+
+def _searches_within_limits(searches: Sequence[str]) -> list[str]:
+    kept = [domain for domain in searches[:MAX_SEARCH_PATHS] if len(domain) <= MAX_DOMAIN]
+    while len(" ".join(kept)) > MAX_SEARCH_LINE:
+        kept.pop()
+    return kept

@@ -32,7 +32,7 @@ def resources(pod: Pod, container: Container, node_memory: int) -> Resources:
     limit = effective_limit(container, "cpu") or pod_level.get("cpu") or 0
     memory = int(effective_limit(container, "memory") or pod_level.get("memory") or 0)
     return Resources(
-        cpu_request=int(effective_request(container, "cpu") * 1000) or None,
+        cpu_request=int(effective_request(container, "cpu") * 1000) if "cpu" in requests_of(container) else None,
         cpu_limit=int(limit * 1000) or None,
         memory_limit=memory or None,
         oom_score_adj=_oom_score_adj(pod, container, node_memory),

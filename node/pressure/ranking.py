@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from node.pods.admission import is_critical
 from node.podspec.resources import pod_request
 from node.settings.pressure import INODES, MEMORY, STORAGE
 from steersman.types.core import Pod
+from steersman_common.kubelet.admission import is_critical
 
 # Unlike the kubelet, we evict a pod for disk pressure only if the space that it frees reaches both of these minimums.
 MIN_FREED: Final = {STORAGE: 1 << 20, INODES: 100}

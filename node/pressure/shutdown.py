@@ -16,11 +16,11 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Final, Protocol
 
-from node.pods.admission import is_critical
 from node.pods.host import PodHost
 from node.pods.worker import PodWorker
 from node.settings.pressure import ShutdownPeriods
 from steersman_common.cancellation import cancel_and_wait
+from steersman_common.kubelet.admission import is_critical
 from steersman_common.kubelet.status import NODE_SHUTDOWN
 
 log = logging.getLogger(__name__)

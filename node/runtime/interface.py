@@ -22,7 +22,6 @@ from __future__ import annotations
 
 import datetime as dt
 import hashlib
-import posixpath
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,6 +32,8 @@ from steersman_common.images.errors import Cause
 from steersman_common.images.logins import Credentials
 from steersman_common.kubelet.mounts import Device as Device  # noqa: PLC0414 - part of this interface
 from steersman_common.kubelet.mounts import Mount as Mount  # noqa: PLC0414
+from steersman_common.kubelet.mounts import absolute as absolute  # noqa: PLC0414
+from steersman_common.kubelet.security import Security as Security  # noqa: PLC0414
 from steersman_common.kubelet.state import ProcessUser as ProcessUser  # noqa: PLC0414
 
 
@@ -207,44 +208,20 @@ class Resources:
 
 
 @dataclass(frozen=True, slots=True)
-class Security:
-    """The merged securityContext of a pod and a container. A user or group of None means the image's default."""
-
-    run_as_user: int | None = None
-    run_as_group: int | None = None
-    run_as_non_root: bool = False
-    supplemental_groups: tuple[int, ...] = ()  # fsGroup included
-    privileged: bool = False
-    allow_privilege_escalation: bool = True
-    read_only_root: bool = False
-    add_capabilities: tuple[str, ...] = ()  # "NET_ADMIN", "ALL"
-    drop_capabilities: tuple[str, ...] = ()
-    seccomp: str = "Unconfined"  # or RuntimeDefault, or Localhost
-    seccomp_file: str = ""  # for Localhost, below the node's directory of profiles
-    unmasked_proc: bool = False  # exposes all of /proc, for nested containers
-    image_groups: bool = True  # whether the groups that the image's /etc/group gives the user count
-    apparmor: str = "Unconfined"  # or RuntimeDefault, or Localhost
-    apparmor_profile: str = ""  # for Localhost, the name of a loaded profile
-    apparmor_optional: bool = False  # nobody asked for RuntimeDefault, so a host that cannot load it runs without it
-    selinux: tuple[str, str, str, str] | None = None  # user, role, type and level; empty ones are the host's defaults
-
-
-@dataclass(frozen=True, slots=True)
 class ContainerSpec:
-    """One container to start. If `command` or `args` is None, the image's defaults apply as in Kubernetes."""
+    """One container to start. Its command, variables, directory and user already include the image's defaults."""
 
     key: ContainerKey
     image: Image
     sandbox: Sandbox
     hostname: str
     log_path: str  # such as ".../0.log", rotated to 0.log.1 … 0.log.4. Its directory is created. Empty for no log
-    command: tuple[str, ...] | None = None
-    args: tuple[str, ...] | None = None
-    env: tuple[tuple[str, str], ...] = ()  # overrides the image's variables; the last duplicate wins
-    working_dir: str = ""
+    argv: tuple[str, ...] = ()
+    env: tuple[tuple[str, str], ...] = ()  # overrides the defaults for PATH, HOSTNAME, HOME and TERM
+    working_dir: str = "/"
     mounts: tuple[Mount, ...] = ()  # volumes, /etc/hosts, /etc/resolv.conf, /etc/hostname, the termination log
     resources: Resources = Resources()
-    security: Security = Security()
+    security: Security = Security()  # noqa: RUF009 - immutable
     stdin: bool = False
     stdin_once: bool = False  # its input is closed when the first attached client leaves
     tty: bool = False
@@ -261,17 +238,15 @@ class ContainerSpec:
     ulimits: tuple[tuple[str, int, int], ...] = ()  # name, soft and hard limit; -1: as much as the host allows
     pids_limit: int = 0  # 0: no limit
     pid_namespace_of: str = ""  # the ID of a running container of another pod, whose PID namespace this one joins
+    warnings: tuple[tuple[str, str], ...] = field(
+        default=(), compare=False
+    )  # reasons and messages, for the pod's events
 
     @property
     def image_volumes(self) -> list[str]:
         """The image's VOLUME directories that nothing is mounted over."""
         mounted = (*(mount.destination for mount in self.mounts), *(path for path, _ in self.tmpfs), "/")
         return sorted(set(map(absolute, self.image.volumes)) - set(map(absolute, mounted)))
-
-
-def absolute(path: str) -> str:
-    """Normalize a path in a container to an absolute path. A Dockerfile may say `VOLUME data/`."""
-    return posixpath.normpath(f"/{path.lstrip('/')}")
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,26 +32,54 @@ def write_payload(directory: Path, files: Payload, version: str, group: int | No
         if group is not None or file.user is not None:
             os.chown(path, -1 if file.user is None else file.user, -1 if group is None else group)
     make_directory(data, data.parent)
+    if group is not None:
+        for path in (data, *filter(Path.is_dir, data.rglob("*"))):
+            os.chown(path, -1, group)
+            path.chmod(0o755 | stat.S_ISGID)
     old = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
     with suppress(FileNotFoundError):
         (directory / DATA_NEW).unlink()
     (directory / DATA_NEW).symlink_to(data.name)
     (directory / DATA_NEW).rename(directory / DATA)
-    top = {relative.split("/", 1)[0] for relative in files}
-    for name in top:
-        link = directory / name
-        if not link.is_symlink():
-            # This directory was created for a subPath whose key was missing. A container that mounted it keeps its
-            # mount.
-            if link.is_dir():
-                shutil.rmtree(link)
-            link.symlink_to(f"{DATA}/{name}")
-    for entry in directory.iterdir():
-        if entry.is_symlink() and not entry.name.startswith("..") and entry.name not in top:
-            entry.unlink()
+    publish(directory)
     if old and old != data.name:
         shutil.rmtree(directory / old, ignore_errors=True)
     return True
+
+
+def publish(directory: Path, below: Path = Path()) -> None:
+    """Link the files of the current version into a volume's root, and remove the links of deleted files.
+
+    An entry that is not a link is a mount point or its parent (`mountpoints`), and stays. Such a directory gets links
+    of its own. Such a file gets a copy of the content, which is the only update that is not atomic.
+    """
+    current = directory / DATA / below
+    names = {entry.name for entry in current.iterdir()} if current.is_dir() else set()
+    for entry in list((directory / below).iterdir()):
+        if entry.parent == directory and entry.name.startswith(".."):
+            continue
+        if entry.is_symlink():
+            if entry.name not in names:
+                entry.unlink()
+        elif entry.is_dir():
+            publish(directory, below / entry.name)
+        else:
+            _copy_in_place(current / entry.name, entry)
+        names.discard(entry.name)
+    for name in names:
+        (directory / below / name).symlink_to(Path(*[".."] * len(below.parts), DATA, below, name))
+
+
+def _copy_in_place(source: Path, target: Path) -> None:
+    """Update a file that is a mount point. Replacing it would unmount what a container has mounted there."""
+    if not source.is_file():
+        target.write_bytes(b"")
+        return
+    status = source.stat()
+    os.chown(target, status.st_uid, status.st_gid)
+    target.chmod(stat.S_IMODE(status.st_mode))
+    if target.read_bytes() != (content := source.read_bytes()):
+        target.write_bytes(content)
 
 
 def _mode(file: File, group: int | None) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from node.podspec.surroundings import Surroundings
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
@@ -12,7 +13,7 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.localvolumes import is_local
 
 
-def check(source: HostPathVolumeSource) -> None:
+def check(source: HostPathVolumeSource, surroundings: Surroundings) -> None:
     """Check a hostPath against its type, creating it if the type says so (Kubernetes' HostPathType)."""
     path = Path(source.path)
     checks = {
@@ -22,20 +23,21 @@ def check(source: HostPathVolumeSource) -> None:
         "CharDevice": (path.is_char_device, "character device"),
         "BlockDevice": (path.is_block_device, "block device"),
     }
-    match source.type:
-        case "DirectoryOrCreate" | "":
-            if not path.exists():
-                make_directory(path, Path(path.anchor))
-        case "FileOrCreate":
-            if not path.exists():
-                path.touch()
-                path.chmod(0o644)
-        case kind if kind in checks:
-            has_type, name = checks[kind]
-            if not has_type():
-                raise ConfigError(f"hostPath type check failed: {source.path} is not a {name}")
-        case other:
-            raise ConfigError(f"hostPath type {other!r} is unknown")
+    kind = source.type.removesuffix("OrCreate")
+    if source.type not in ("", "DirectoryOrCreate", "FileOrCreate", *checks):
+        raise ConfigError(f"hostPath type {source.type!r} is unknown")
+    if source.type not in checks:
+        if kind == "File" and not path.exists():
+            path.touch()
+            path.chmod(0o644)
+        elif not path.exists():
+            make_directory(path, Path(path.anchor))
+        # A pod that runs with the wrong type must be able to restart.
+        if not kind or surroundings.resumed or not surroundings.kubelet_rules:
+            return
+    has_type, name = checks[kind]
+    if not has_type():
+        raise ConfigError(f"hostPath type check failed: {source.path} is not a {name}")
 
 
 class HostPathPlugin(VolumePlugin):
@@ -49,7 +51,7 @@ class HostPathPlugin(VolumePlugin):
                 shared.check_no_image(use.volume, Path(use.source["path"]))
             return shared.prepare(use.volume, Path(use.source["path"]))
         source = HostPathVolumeSource.from_dict(dict(use.source))
-        check(source)
+        check(source, use.surroundings)
         return Path(source.path)
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:

@@ -1,10 +1,8 @@
-"""Helpers that all volume sources share: errors, file ownership and directory creation."""
+"""Helpers that all volume sources share: errors and directory creation."""
 
 from __future__ import annotations
 
 from pathlib import Path
-
-from steersman.types.core import Pod
 
 
 class VolumeError(Exception):
@@ -21,13 +19,6 @@ class VolumeWaits(VolumeError):  # noqa: N818 - nothing is wrong yet
 
 class AttachLimitExceeded(VolumeWaits):
     """A volume waits because the node has reached its driver's attach limit."""
-
-
-def mounted(pod: Pod) -> frozenset[str]:
-    """Return the names of the volumes that a pod's containers mount or use as devices."""
-    containers = (*pod.spec.init_containers, *pod.spec.containers, *pod.spec.ephemeral_containers)
-    mounts = frozenset(mount.name for container in containers for mount in container.volume_mounts)
-    return mounts | {device.name for container in containers for device in container.volume_devices}
 
 
 def make_directory(path: Path, below: Path) -> None:

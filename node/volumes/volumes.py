@@ -11,35 +11,37 @@ Everything here blocks on disks, and a hostPath may hang forever, so call it in 
 from __future__ import annotations
 
 import os
+import posixpath
 import shutil
-import stat
 import threading
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from node.host import mounts as kernel
 from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Device, Mount
-from node.volumes import claims, handmade, hostpath, kubeletpaths
+from node.volumes import claims, handmade, hostpath, kubeletpaths, mountpoints, poddirectories
 from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.subpath import bind_mount, opened
-from steersman import quantity
 from steersman.types.core import Container, Pod, Volume
-from steersman_common.kubelet.environment import sub_path
 from steersman_common.kubelet.payload import group_of, payload
+from steersman_common.kubelet.security import MAX_ID, numeric_id
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.kubelet.volumemounts import ResolvedMount, setup_failure
 
 VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes and its subPath mounts
 # Beside the pods' directories:
 CLAIM_PARTS = "claimparts"  # subPath mounts of claims
 PROVISIONED_RECORDS = "claimvolumes"  # notes of provisioned volumes (`provisioned`)
 POD_MOUNTS = "podmounts"  # plug-ins' per-pod mounts
+
+VOLUME_GID = "pv.beta.kubernetes.io/gid"  # a PersistentVolume's annotation
 
 
 class Volumes:
@@ -101,18 +103,16 @@ class Volumes:
     def _set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         handmade.before_mount(pod, volume, list(surroundings.persistent_volumes.values()))
         if volume.host_path is not None:
-            hostpath.check(volume.host_path)
+            hostpath.check(volume.host_path, surroundings)
             return
         if claims.is_served(volume):
             self._served.set_up(pod, volume, surroundings)
             return
         path = self.path(pod, volume)
         make_directory(path, self._root)
-        if _in_memory(volume) and not path.is_mount():
-            kernel.mount_tmpfs(path, _tmpfs_options(volume))
-        if volume.empty_dir is not None:
-            _open_to_all(path, group_of(pod), sticky=_in_memory(volume))
-        elif volume.image is None:  # an image volume is mounted when its first container starts
+        if volume.image is None:  # an image volume is mounted when its first container starts
+            poddirectories.prepare(path, pod, volume, surroundings)
+        if _has_payload(volume):
             self._fill(pod, volume, surroundings)
         self._kubelet_paths.publish(pod.uid, kubeletpaths.of_pod_volume(volume), path)
 
@@ -142,7 +142,7 @@ class Volumes:
                 try:
                     if claims.is_served(volume):
                         self._served.refresh(pod, volume, surroundings)
-                    if not _comes_from_api(volume) or volume.image or not self.path(pod, volume).exists():
+                    if not _has_payload(volume) or not self.path(pod, volume).exists():
                         continue  # a later setup uses the current objects
                     if self._fill(pod, volume, surroundings):
                         changed.append(volume.name)
@@ -152,22 +152,15 @@ class Volumes:
             raise problem
         return changed
 
-    def mounts(self, pod: Pod, container: Container, variables: Mapping[str, str]) -> list[Mount]:
-        """Return a container's mounts. `variables` are used to expand subPathExpr.
+    def mounts(self, pod: Pod, resolved: Iterable[ResolvedMount]) -> list[Mount]:
+        """Return a container's mounts with their host paths, and create their subPaths.
 
         Raises:
-            VolumeError: it mounts a volume that the pod does not have, or a sub-path that leads out of it.
-            ConfigError: a sub-path names variables that are not there.
+            VolumeError: a volume is not available, or a subPath leads out of it.
         """
-        volumes = {volume.name: volume for volume in pod.spec.volumes}
         mounts = []
-        for number, mount in enumerate(container.volume_mounts):
-            volume = volumes.get(mount.name)
-            if volume is None:
-                raise VolumeError(
-                    mount.name,
-                    f'container "{container.name}" mounts volume "{mount.name}", which is not defined in the pod',
-                )
+        for mount in resolved:
+            volume = mount.volume
             try:
                 self._served.remount_if_needed(pod.uid, volume.name)
             except (ConfigError, NotReadyYetError, OSError) as error:
@@ -175,20 +168,51 @@ class Volumes:
             source = self.path(pod, volume)
             if self._is_block(pod, volume):
                 raise VolumeError(volume.name, claims.mode_mismatch(volume.name, is_block=True))
-            if part := sub_path(mount, variables):
-                source = self._prepare_sub_path(pod, volume, part, f"{container.name}-{number}")
+            if mount.sub_path:
+                source = self._prepare_sub_path(pod, volume, mount.sub_path, mount.id)
             mounts.append(
                 Mount(
                     str(source),
-                    mount.mount_path,
+                    mount.destination,
                     read_only=mount.read_only or _comes_from_api(volume) or _is_read_only(volume),
-                    recursive_read_only=mount.read_only and mount.recursive_read_only != "Disabled",
-                    propagation=mount.mount_propagation,
+                    recursive_read_only=mount.recursive_read_only,
+                    propagation=mount.propagation,
                     flags=("nosuid", "nodev", "noexec") if volume.image is not None else (),
                     relabel=self._may_relabel(pod, volume),
                 )
             )
         return mounts
+
+    def make_mount_points(
+        self, pod: Pod, resolved: Iterable[ResolvedMount], mounts: Iterable[Mount], directories: Iterable[str]
+    ) -> None:
+        """Prepare the volumes whose files the agent writes for the mounts nested in them. Raises VolumeError.
+
+        `mounts` are all of the container's bind mounts, and `directories` the paths at which the runtime mounts more.
+        """
+        by_destination = {mount.destination: mount for mount in mounts}
+        destinations = [*by_destination, *directories]
+        for destination, volume in {mount.destination: mount.volume for mount in resolved}.items():
+            if not _has_payload(volume):
+                continue
+            outer = by_destination[destination]
+            for inner, relative in mountpoints.nested_in(outer, destinations):
+                is_directory = inner not in by_destination or Path(by_destination[inner].source).is_dir()
+                try:
+                    with self._pod_locks[pod.uid]:
+                        mountpoints.create(Path(outer.source), relative, is_directory=is_directory)
+                except OSError as error:
+                    message = f'cannot create the mount point {inner} in volume "{volume.name}": {error}'
+                    raise VolumeError(volume.name, message) from error
+
+    def groups(self, pod: Pod) -> tuple[int, ...]:
+        """Return the supplemental groups that the pod's PersistentVolumes give its containers."""
+        groups = []
+        for volume in pod.spec.volumes:
+            mounted = self._served.find(pod.uid, volume.name) if claims.is_served(volume) else None
+            if mounted is not None and mounted.use.volume is not None:
+                groups.append(numeric_id(mounted.use.volume.metadata.annotations.get(VOLUME_GID, "")))
+        return tuple(group for group in groups if group is not None and group <= MAX_ID)
 
     def devices(self, pod: Pod, container: Container) -> list[Device]:
         """Return the block volumes that a container gets as devices. Raises VolumeError."""
@@ -222,7 +246,13 @@ class Volumes:
         `name` identifies the mount. Raises VolumeError.
         """
         top = self.path(pod, volume).resolve()
-        path = (top / relative).resolve()
+        # The volume's root also has mount points, which are not among its files.
+        in_payload = (
+            _has_payload(volume)
+            and not posixpath.normpath(relative).startswith("..")
+            and posixpath.normpath(relative) != "."
+        )
+        path = (top / DATA / relative if in_payload else top / relative).resolve()
         if not path.is_relative_to(top):
             raise VolumeError(volume.name, f"subPath {relative!r} resolves to a path outside volume {volume.name!r}")
         if volume.image is not None and not path.exists():
@@ -262,7 +292,7 @@ class Volumes:
 
 
 def _setup_error(volume: Volume, error: Exception) -> VolumeError:
-    return VolumeError(volume.name, f'MountVolume.SetUp failed for volume "{volume.name}" : {error}')
+    return VolumeError(volume.name, setup_failure(volume, error))
 
 
 def _comes_from_api(volume: Volume) -> bool:
@@ -275,24 +305,6 @@ def _is_read_only(volume: Volume) -> bool:
     return bool((volume.persistent_volume_claim or volume.csi or volume.nfs or {}).get("readOnly"))
 
 
-def _in_memory(volume: Volume) -> bool:
-    projected = volume.projected is not None and any(
-        "secret" in part or "serviceAccountToken" in part for part in volume.projected.get("sources") or ()
-    )
-    return (
-        volume.secret is not None or projected or (volume.empty_dir is not None and volume.empty_dir.medium == "Memory")
-    )
-
-
-def _tmpfs_options(volume: Volume) -> str:
-    if volume.empty_dir is not None:
-        limit = volume.empty_dir.size_limit
-        return f"size={quantity.units(limit)}" if limit else ""
-    return "mode=0755"
-
-
-def _open_to_all(path: Path, group: int | None, *, sticky: bool) -> None:
-    """Set an emptyDir's mode as the kubelet does. A tmpfs is sticky, which some programs require of /tmp."""
-    if group is not None:
-        os.chown(path, -1, group)
-    path.chmod(0o777 | (stat.S_ISGID if group is not None else 0) | (stat.S_ISVTX if sticky else 0))
+def _has_payload(volume: Volume) -> bool:
+    """Whether the agent writes a volume's files."""
+    return _comes_from_api(volume) and volume.image is None

@@ -50,6 +50,7 @@ from node.runtime.interface import (
 )
 from node.runtime.stdio.logs import timestamp
 from steersman.clock import Clock
+from steersman_common.kubelet.security import numeric_id
 
 
 class FakeRuntime:
@@ -211,7 +212,7 @@ class FakeRuntime:
                 pid=self._next_pid,
                 started_at=self._clock.now(),
                 labels=spec.labels,
-                user=ProcessUser(spec.security.run_as_user or 0, 0, (0, *spec.security.supplemental_groups)),
+                user=ProcessUser(numeric_id(spec.security.user) or 0, 0, (0, *spec.security.supplemental_groups)),
                 stop_signal=spec.stop_signal or "SIGTERM",
             )
         return self._containers[container_id]

@@ -43,6 +43,17 @@ def namespace_of(name: Reference) -> str:
     return name.domain.removesuffix(SUFFIX) if name.domain.endswith(SUFFIX) else ""
 
 
+def parse_for_pod(name: str) -> Reference:
+    """Read an image name in a pod's spec. Raises ImageNameError."""
+    parsed = parse(name)
+    if namespace_of(parsed):
+        raise ImageNameError(
+            f'pods cannot use the qualified image name "{name}": to run an image of the pod\'s own namespace, '
+            f'omit "{parsed.domain}/"'
+        )
+    return parsed
+
+
 def qualified(name: Reference, namespace: str) -> Reference:
     """The name of an image in a namespace. A name that is qualified already keeps its own namespace.
 

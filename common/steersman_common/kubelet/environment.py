@@ -31,6 +31,7 @@ MAX_SIZE = 6 << 20  # characters of the variables, or of the arguments: Linux st
 _REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)(\))?)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']+)'\]")
 _BAD_NAME = re.compile(r"[^ -<>-~]|^$")  # all but printable ASCII without "=" (relaxed since Kubernetes 1.34)
+_GO_ESCAPES = {character: "\\" + letter for character, letter in zip('\a\b\f\n\r\t\v"\\', 'abfnrtv"\\', strict=True)}
 
 FileValues = Mapping[FileKeySelector, str]  # the values of a container's fileKeyRefs; missing optional keys are absent
 NO_FILE_VALUES: FileValues = {}
@@ -63,22 +64,29 @@ def expand(text: str, variables: Mapping[str, str], budget: Budget | None = None
     return _REFERENCE.sub(replacement, text)
 
 
-def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
+def empty_references(text: str, variables: Mapping[str, str]) -> list[str]:
+    """Return the names of the variables that a text refers to, and that are empty or undefined."""
+    return sorted({match[1] for match in _REFERENCE.finditer(text) if match[2] and not variables.get(match[1])})
+
+
+def sub_path(mount: VolumeMount, variables: Mapping[str, str], *, allow_empty: bool = False) -> str:
     """Return a mount's subPath, with the references in subPathExpr expanded.
 
     Raises:
-        ConfigError: a variable is undefined, or the result is not a path inside the volume.
+        ConfigError: a variable is undefined or empty, or the result is not a path inside the volume.
     """
     if not mount.sub_path_expr:
         return mount.sub_path
-    for reference in _REFERENCE.finditer(mount.sub_path_expr):
-        if reference[2] and reference.group(1) not in variables:
-            raise ConfigError(f'missing value for "{reference.group(1)}"')
+    missing = empty_references(mount.sub_path_expr, variables)
+    if allow_empty:
+        missing = [name for name in missing if name not in variables]
+    if missing:
+        raise ConfigError(f"missing value for {', '.join(missing)}")
     path = expand(mount.sub_path_expr, variables)
     if path.startswith("/"):
-        raise ConfigError(f'subPath "{path}" must not be an absolute path')
+        raise ConfigError(f"error SubPath `{path}` must not be an absolute path")
     if ".." in path.split("/"):
-        raise ConfigError(f"unable to provision SubPath \"{path}\": must not contain '..'")
+        raise ConfigError(f"unable to provision SubPath `{path}`: must not contain '..'")
     return path
 
 
@@ -120,10 +128,19 @@ def field_value(pod: Pod, path: str, sources: Sources) -> str:
 
 def _properties(pairs: Mapping[str, str]) -> str:
     """Labels or annotations as the downward API writes them to a file: sorted `key="value"` lines, Go-quoted."""
-    quoted = (
-        (key, value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")) for key, value in pairs.items()
-    )
-    return "\n".join(f'{key}="{value}"' for key, value in sorted(quoted))
+    return "\n".join(f'{key}="{"".join(map(_go_escaped, value))}"' for key, value in sorted(pairs.items()))
+
+
+def _go_escaped(character: str) -> str:
+    """Return a character as Go's strconv.Quote writes it."""
+    if character in _GO_ESCAPES:
+        return _GO_ESCAPES[character]
+    if character.isprintable():
+        return character
+    code = ord(character)
+    if code < 0x80:
+        return f"\\x{code:02x}"
+    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def resource_value(pod: Pod, container: Container, ref: ResourceFieldSelector, allocatable: Mapping[str, str]) -> str:

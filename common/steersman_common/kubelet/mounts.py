@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from dataclasses import dataclass
 
 
@@ -26,3 +27,13 @@ class Device:
     destination: str
     read_only: bool = False
     permissions: str = ""  # device cgroup access, such as "rw"; if empty, `read_only` decides
+
+
+def absolute(path: str) -> str:
+    """Normalize a path in a container to an absolute path. A Dockerfile may say `VOLUME data/`."""
+    return posixpath.normpath(f"/{path.lstrip('/')}")
+
+
+def depth(path: str) -> int:
+    """Return the number of names in a path in a container. Mounts are made in this order, so that none hides another."""
+    return absolute(path).rstrip("/").count("/")

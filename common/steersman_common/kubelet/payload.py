@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -17,6 +18,7 @@ from steersman.types.core import (
     Volume,
 )
 from steersman_common.kubelet.environment import field_value, resource_value
+from steersman_common.kubelet.security import run_as_user
 from steersman_common.kubelet.sources import ConfigError, Sources
 
 TOKEN_LIFE_S: Final = 3600
@@ -128,13 +130,7 @@ def _token(pod: Pod, source: dict[str, Any], mode: int, sources: Sources) -> Pay
 
 def _user(pod: Pod) -> int | None:
     """Return the runAsUser that all containers of a pod share, or None if it differs or is unset."""
-    pod_user = pod.spec.security_context.run_as_user if pod.spec.security_context else None
-    users = {
-        container.security_context.run_as_user
-        if container.security_context and container.security_context.run_as_user is not None
-        else pod_user
-        for container in (*pod.spec.init_containers, *pod.spec.containers)
-    }
+    users = {run_as_user(pod, container) for container in (*pod.spec.init_containers, *pod.spec.containers)}
     return users.pop() if len(users) == 1 else None
 
 
@@ -153,8 +149,19 @@ def payload(pod: Pod, volume: Volume, sources: Sources) -> Payload | None:
         files = _downward(pod, volume.downward_api, sources)
     elif volume.projected is not None:
         files = _projected(pod, volume.projected, sources)
-    for path in files or ():
+    return None if files is None else _with_clean_paths(files)
+
+
+def _with_clean_paths(files: Payload) -> Payload:
+    """Normalize paths such as `./app.conf`. Raises ConfigError for a path that cannot be a file of the volume."""
+    cleaned: Payload = {}
+    for path, file in files.items():
+        name = posixpath.normpath(path)
+        if name == "." or name.startswith(("..", "/")):
+            raise ConfigError(f"invalid path {path!r}: it must name a file in the volume, and not start with '..'")
+        cleaned[name] = file
+    for path in cleaned:
         for parent in PurePosixPath(path).parents:
-            if str(parent) in (files or ()):
+            if str(parent) in cleaned:
                 raise ConfigError(f"path {str(parent)!r} is a file, and {path!r} needs it to be a directory")
-    return files
+    return cleaned

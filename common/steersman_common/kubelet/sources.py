@@ -9,7 +9,15 @@ from steersman.types.core import ConfigMap, Secret, Service
 
 
 class ConfigError(Exception):
-    """A container cannot be configured until somebody fixes the objects it names (CreateContainerConfigError)."""
+    """A container cannot be configured until somebody fixes the objects it names."""
+
+    reason = "CreateContainerConfigError"
+
+
+class CreateError(ConfigError):
+    """A container's configuration is one that Kubernetes leaves to the container runtime to refuse."""
+
+    reason = "CreateContainerError"
 
 
 @dataclass(frozen=True, slots=True)

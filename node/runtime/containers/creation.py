@@ -215,7 +215,7 @@ class ContainerCreator:
         self, container_id: str, spec: ContainerSpec, pid_namespace_of: int, labels: selinux.Labels | None
     ) -> ProcessUser:
         """Create containerd's record with the OCI spec, and return the user in that spec."""
-        user = users.resolve(spec.image.user, spec.security, *self._passwd[spec.image.chain_id])
+        user = users.look_up(spec.security, *self._passwd[spec.image.chain_id])
         security = spec.security
         seccomp = None
         if not security.privileged:

@@ -34,18 +34,19 @@ def spec(key: ContainerKey, sandbox: Sandbox, directory: Path) -> ContainerSpec:
     """
     return ContainerSpec(
         key=key,
-        image=Image(name=PROGRAM, id="", digest="", size_bytes=0, command=("/pause", "-P")),
+        image=Image(name=PROGRAM, id="", digest="", size_bytes=0),
         sandbox=sandbox,
         hostname="",
         log_path="",
+        argv=("/pause", "-P"),
         rootfs=str(_root(directory)),
         resources=Resources(oom_score_adj=-998),
         security=Security(
-            run_as_user=USER,
-            run_as_group=USER,
+            user=str(USER),
+            group=str(USER),
             allow_privilege_escalation=False,
             read_only_root=True,
-            drop_capabilities=("ALL",),
+            capabilities=frozenset(),
         ),
     )
 

@@ -55,6 +55,7 @@ from steersman_common.images.client import Pauses
 from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform, candidates, select
+from steersman_common.images.reference import ImageNameError
 from steersman_common.images.remote import RemoteImage
 from steersman_common.logs import fields
 from steersman_common.room import NoRoomError
@@ -123,14 +124,10 @@ def _healthcheck(config: Mapping[str, Any]) -> Healthcheck:
 
 def _parse(name: str) -> Reference:
     """Read a pod's image name. Raises RuntimeFailure."""
-    ref = reference.parse(name)
-    if namespaces.namespace_of(ref):
-        message = (
-            f'pods cannot use the qualified image name "{name}": to run an image of the pod\'s own namespace, '
-            f'omit "{ref.domain}/"'
-        )
-        raise RuntimeFailure(INVALID_IMAGE_NAME, message, retryable=False)
-    return ref
+    try:
+        return namespaces.parse_for_pod(name)
+    except ImageNameError as error:
+        raise RuntimeFailure(INVALID_IMAGE_NAME, str(error), retryable=False) from None
 
 
 class Images:

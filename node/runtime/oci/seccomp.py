@@ -21,9 +21,11 @@ from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import containers_pb2
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
 from steersman.clock import Entropy
+from steersman_common.kubelet.capabilities import DEFAULT_CAPABILITIES
 
 RUNTIME_DEFAULT, LOCALHOST = "RuntimeDefault", "Localhost"
 NAMESPACE = "steersman-seccomp"  # a containerd namespace, separate from the pods' containers
+CTR_DEFAULTS = frozenset(DEFAULT_CAPABILITIES)  # the capabilities that `ctr` gives a container
 CTR = "ctr"
 
 Profile = dict[str, Any]
@@ -68,9 +70,9 @@ class SeccompProfiles:
     async def _default(self, capabilities: frozenset[str]) -> Profile:
         name = f"profile-{self._entropy.token(8)}"
         arguments = ["--address", self._client.socket, "--namespace", NAMESPACE, "containers", "create", "--seccomp"]
-        for capability in sorted(ctr_defaults() - capabilities):
+        for capability in sorted(CTR_DEFAULTS - capabilities):
             arguments += ["--cap-drop", capability]
-        for capability in sorted(capabilities - ctr_defaults()):
+        for capability in sorted(capabilities - CTR_DEFAULTS):
             arguments += ["--cap-add", capability]
         try:
             process = await asyncio.create_subprocess_exec(
@@ -93,13 +95,6 @@ class SeccompProfiles:
             raise _default_profile_error(error.details() or error.code().name) from error
         profile: Profile = msgspec.json.decode(record.container.spec.value)["linux"]["seccomp"]
         return profile
-
-
-def ctr_defaults() -> frozenset[str]:
-    """Return the capabilities that `ctr` gives a container by default, which are containerd's defaults."""
-    from node.runtime.oci.spec import DEFAULT_CAPABILITIES  # noqa: PLC0415
-
-    return frozenset(DEFAULT_CAPABILITIES)
 
 
 def _default_profile_error(reason: str) -> RuntimeFailure:

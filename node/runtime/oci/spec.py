@@ -1,6 +1,6 @@
 """Converts a ContainerSpec to an OCI runtime spec, without I/O.
 
-Defaults are containerd's for Linux (mounts, masked and read-only paths, the fourteen capabilities), so that an image
+Defaults are containerd's for Linux (mounts, masked and read-only paths), so that an image
 behaves as it does elsewhere. `oom_score_adj` is raised to the lowest value that containerd may set, because runc fails
 on a lower one.
 """
@@ -15,7 +15,6 @@ from typing import Any
 from node.runtime.interface import (
     CREATE_CONTAINER_CONFIG_ERROR,
     ContainerSpec,
-    Image,
     Mount,
     RuntimeFailure,
     Sandbox,
@@ -25,37 +24,11 @@ from node.runtime.oci import cgroups
 from node.runtime.oci.selinux import Labels
 from node.runtime.oci.userns import IDS
 from node.runtime.oci.users import User
+from steersman_common.kubelet.capabilities import ALL_CAPABILITIES
+from steersman_common.kubelet.mounts import absolute, depth
 
 OCI_VERSION = "1.0.2"
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
-DEFAULT_CAPABILITIES = (
-    "CAP_AUDIT_WRITE",
-    "CAP_CHOWN",
-    "CAP_DAC_OVERRIDE",
-    "CAP_FOWNER",
-    "CAP_FSETID",
-    "CAP_KILL",
-    "CAP_MKNOD",
-    "CAP_NET_BIND_SERVICE",
-    "CAP_NET_RAW",
-    "CAP_SETFCAP",
-    "CAP_SETGID",
-    "CAP_SETPCAP",
-    "CAP_SETUID",
-    "CAP_SYS_CHROOT",
-)  # fmt: skip
-
-# Numbered as in linux/capability.h; the host may hold fewer (HostLimits.capabilities).
-ALL_CAPABILITIES = (
-    "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_DAC_READ_SEARCH", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_SETGID",
-    "CAP_SETUID", "CAP_SETPCAP", "CAP_LINUX_IMMUTABLE", "CAP_NET_BIND_SERVICE", "CAP_NET_BROADCAST", "CAP_NET_ADMIN",
-    "CAP_NET_RAW", "CAP_IPC_LOCK", "CAP_IPC_OWNER", "CAP_SYS_MODULE", "CAP_SYS_RAWIO", "CAP_SYS_CHROOT",
-    "CAP_SYS_PTRACE", "CAP_SYS_PACCT", "CAP_SYS_ADMIN", "CAP_SYS_BOOT", "CAP_SYS_NICE", "CAP_SYS_RESOURCE",
-    "CAP_SYS_TIME", "CAP_SYS_TTY_CONFIG", "CAP_MKNOD", "CAP_LEASE", "CAP_AUDIT_WRITE", "CAP_AUDIT_CONTROL",
-    "CAP_SETFCAP", "CAP_MAC_OVERRIDE", "CAP_MAC_ADMIN", "CAP_SYSLOG", "CAP_WAKE_ALARM", "CAP_BLOCK_SUSPEND",
-    "CAP_AUDIT_READ", "CAP_PERFMON", "CAP_BPF", "CAP_CHECKPOINT_RESTORE",
-)  # fmt: skip
 
 # The kubelet's defaults. It also masks the thermal throttling counters of each CPU, which are a side channel.
 MASKED_PATHS = (
@@ -80,6 +53,7 @@ _LIMIT_ROWS = {
     "rss": "Max resident set",
     "stack": "Max stack size",
 }
+_SHM = "/dev/shm"  # noqa: S108 - inside the container
 _PROPAGATION = {"None": "rprivate", "HostToContainer": "rslave", "Bidirectional": "rshared"}
 
 
@@ -118,23 +92,6 @@ def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostL
     return HostLimits(
         cgroup_parent, effective, lowest, trees.version, trees.swap, trees.memory, thermal_paths, open_files, others
     )
-
-
-def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
-    """Return a container's argv.
-
-    `command` replaces the image's entrypoint and command. `args` replaces only the image's command.
-
-    Raises:
-        RuntimeFailure: CreateContainerConfigError: neither the pod nor the image says what to run.
-    """
-    if command:
-        argv = (*command, *(args or ()))
-    else:
-        argv = (*image.entrypoint, *(args or image.command))
-    if not argv:
-        raise RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, "no command specified", retryable=False)
-    return argv
 
 
 def build(
@@ -198,16 +155,16 @@ def build(
 def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]:
     """Return the `process` section of the OCI spec. Exec processes are based on the same section."""
     granted = sorted(capabilities(spec.security, host))
-    # A non-root user gets the capabilities only in the bounding set, where set-user-ID programs need them.
-    effective = granted if user.uid == 0 else []
     rlimits = _rlimits(spec, host)
     return {
         "terminal": spec.tty,
         "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)},
-        "args": list(arguments(spec.image, spec.command, spec.args)),
+        "args": list(spec.argv),
         "env": [f"{name}={value}" for name, value in _environment(spec, user).items()],
-        "cwd": spec.working_dir or spec.image.working_dir or "/",
-        "capabilities": {"bounding": granted, "effective": effective, "permitted": effective},
+        "cwd": spec.working_dir,
+        # Without inheritable and ambient sets, execve leaves a non-root user only its program's file capabilities.
+        # Under noNewPrivileges, those must have been permitted before.
+        "capabilities": {"bounding": granted, "effective": granted, "permitted": granted},
         "noNewPrivileges": not (spec.security.allow_privilege_escalation or spec.security.privileged),
         "oomScoreAdj": max(spec.resources.oom_score_adj, host.lowest_oom_score_adj),
         **({"rlimits": rlimits} if rlimits else {}),
@@ -231,30 +188,13 @@ def _environment(spec: ContainerSpec, user: User) -> Mapping[str, str]:
     environment = {"PATH": DEFAULT_PATH, "HOSTNAME": spec.hostname, "HOME": user.home}
     if spec.tty:
         environment["TERM"] = "xterm"
-    for pair in spec.image.env:
-        name, _, value = pair.partition("=")
-        environment[name] = value
     environment.update(spec.env)
     return environment
 
 
 def capabilities(security: Security, host: HostLimits) -> frozenset[str]:
-    """Return a container's capabilities. Raises RuntimeFailure if it adds an unknown one."""
-    if security.privileged:
-        return host.capabilities
-    add, drop = _normalised(security.add_capabilities), _normalised(security.drop_capabilities)
-    granted = set() if "CAP_ALL" in drop else set(DEFAULT_CAPABILITIES)
-    granted |= set(ALL_CAPABILITIES) if "CAP_ALL" in add else add
-    unknown = granted - set(ALL_CAPABILITIES)
-    if unknown:
-        raise RuntimeFailure(
-            CREATE_CONTAINER_CONFIG_ERROR, f"unknown capability {', '.join(sorted(unknown))} to add", retryable=False
-        )
-    return frozenset((granted - drop) & host.capabilities)
-
-
-def _normalised(capabilities: tuple[str, ...]) -> set[str]:
-    return {name.upper() if name.upper().startswith("CAP_") else f"CAP_{name.upper()}" for name in capabilities}
+    """Return those of a container's capabilities that the host can grant."""
+    return host.capabilities if security.privileged else security.capabilities & host.capabilities
 
 
 def _mounts(spec: ContainerSpec) -> list[dict[str, Any]]:
@@ -270,11 +210,14 @@ def _mounts(spec: ContainerSpec) -> list[dict[str, Any]]:
         _mount("/sys", "sysfs", "sysfs", "nosuid", "noexec", "nodev", access),
         _mount("/sys/fs/cgroup", "cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", access),
     ]
-    if spec.sandbox.shm:
-        mounts.append(_mount("/dev/shm", "bind", spec.sandbox.shm, "rbind", "rprivate", "rw"))  # noqa: S108
     pod_mounts = [*map(_bind, spec.mounts), *(_mount(path, "tmpfs", "tmpfs", *options) for path, options in spec.tmpfs)]
-    # Parents before what is mounted below them.
-    return mounts + sorted(pod_mounts, key=lambda mount: mount["destination"].rstrip("/").count("/"))
+    replaced = {absolute(mount["destination"]) for mount in pod_mounts}
+    if "/dev" in replaced:
+        replaced |= {"/dev/pts", "/dev/mqueue"}
+    if spec.sandbox.shm and _SHM not in replaced:
+        pod_mounts.insert(0, _mount(_SHM, "bind", spec.sandbox.shm, "rbind", "rprivate", "rw"))
+    defaults = [mount for mount in mounts if mount["destination"] not in replaced]
+    return defaults + sorted(pod_mounts, key=lambda mount: depth(mount["destination"]))
 
 
 def _mount(destination: str, kind: str, source: str, *options: str) -> dict[str, Any]:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from node.runtime.interface import CREATE_CONTAINER_CONFIG_ERROR, RuntimeFailure, Security
+from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure, Security
+from steersman_common.kubelet.security import MAX_KERNEL_ID, numeric_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,55 +24,50 @@ class User:
     home: str = "/"
 
 
-def resolve(image_user: str, security: Security, passwd: str, group: str) -> User:
-    """Return the user of a container.
+def look_up(security: Security, passwd: str, group: str) -> User:
+    """Return the IDs, groups and home of a container's user.
 
     Raises:
-        RuntimeFailure: CreateContainerConfigError: an unknown name, or root where runAsNonRoot forbids it.
+        RuntimeFailure: CreateContainerError: an unknown name, or an ID that Linux cannot switch to.
     """
-    user_spec, _, group_spec = image_user.partition(":")
-    if security.run_as_user is not None:
-        user_spec, group_spec = str(security.run_as_user), ""
-    if security.run_as_group is not None:
-        group_spec = str(security.run_as_group)
-    user_spec = user_spec or "0"
+    user = security.user or "0"
+    uid = numeric_id(user)
     # A passwd row is name:password:uid:gid:comment:home. A group row is name:password:gid:members.
-    entry = next((row for row in _entries(passwd, 6) if user_spec in (row[0], row[2])), None)
+    rows = _entries(passwd, 6)
+    entry = next((row for row in rows if (row[0] == user if uid is None else int(row[2]) == uid)), None)
     if entry is not None:
         uid, gid, name, home = int(entry[2]), int(entry[3]), entry[0], entry[5] or "/"
-    elif user_spec.isdigit():
-        uid, gid, name, home = int(user_spec), 0, "", "/"
+    elif uid is not None:
+        gid, name, home = 0, "", "/"
     else:
-        raise _config_error(f"unable to find user {user_spec!r}: the image's /etc/passwd has no such entry")
-    if security.run_as_non_root and uid == 0:
-        raise _config_error("container has runAsNonRoot and image will run as root")
-    if security.run_as_non_root and security.run_as_user is None and not user_spec.isdigit():
-        raise _config_error(
-            f"container has runAsNonRoot and image has non-numeric user ({user_spec}), cannot verify user is non-root"
-        )
-    if group_spec:
-        gid = _group_id(group_spec, group)
+        raise _create_error(f"unable to find user {user!r}: the image's /etc/passwd has no such entry")
+    if security.group:
+        gid = _group_id(security.group, group)
     listed = {int(row[2]) for row in _entries(group, 3) if name and len(row) > 3 and name in row[3].split(",")}
     groups = sorted({gid, *(listed if security.image_groups else ()), *security.supplemental_groups})
+    if (largest := max(uid, *groups)) > MAX_KERNEL_ID:
+        raise _create_error(
+            f"user {user!r} has the ID {largest}, which is out of range: fix the image's /etc/passwd or /etc/group"
+        )
     return User(uid, gid, tuple(groups), home)
 
 
-def _group_id(group_spec: str, group: str) -> int:
-    entry = next((row for row in _entries(group, 3) if row[0] == group_spec), None)
-    if entry is not None:
-        return int(entry[2])
-    if group_spec.isdigit():
-        return int(group_spec)
-    raise _config_error(f"unable to find group {group_spec!r}: the image's /etc/group has no such entry")
+def _group_id(name: str, group: str) -> int:
+    if (gid := numeric_id(name)) is not None:
+        return gid
+    entry = next((row for row in _entries(group, 3) if row[0] == name), None)
+    if entry is None:
+        raise _create_error(f"unable to find group {name!r}: the image's /etc/group has no such entry")
+    return int(entry[2])
 
 
 def _entries(text: str, fields: int) -> Iterator[list[str]]:
     """Lines with at least `fields` fields whose third one is a number; all others are skipped, as libc does."""
     for line in text.split("\n"):
         parts = line.split(":")
-        if len(parts) >= fields and parts[2].isdigit() and (fields < 4 or parts[3].isdigit()):
+        if len(parts) >= fields and None not in map(numeric_id, parts[2 : min(fields, 4)]):
             yield parts
 
 
-def _config_error(message: str) -> RuntimeFailure:
-    return RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, message, retryable=False)
+def _create_error(message: str) -> RuntimeFailure:
+    return RuntimeFailure(CREATE_CONTAINER_ERROR, message, retryable=False)

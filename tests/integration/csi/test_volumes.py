@@ -33,6 +33,7 @@ from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAtta
 from steersman_common.cancellation import cancel_all
 from steersman_common.csivolumes import attachment_name
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.kubelet.volumemounts import resolve_mounts
 from tests.support.csi_driver import EVERYTHING, Driver, Trouble
 from tests.support.patience import PATIENCE_S, until
 
@@ -248,7 +249,7 @@ def test_a_volume_that_was_unmounted_without_a_new_boot_is_mounted_again(node: A
     one.volumes.set_up(pod, one.around)
     assert unmount_all() == mounted
     container = Container("main", volume_mounts=(VolumeMount("v", "/data"),))
-    one.volumes.mounts(pod, container, {})  # as before a container restarts
+    one.volumes.mounts(pod, resolve_mounts(pod, container, {}))  # as before a container restarts
     assert mounts.mounts_below(one.root / "kubelet") == mounted
     one.tear_down(pod.uid)
 

@@ -16,7 +16,7 @@ async def start(runtime, directory, pod_uid):
     image = await runtime.image("busybox")
     key = ContainerKey(pod_uid, "default", "pod-1", "main")
     log_path = f"{directory}/logs/{pod_uid}/main/0.log"
-    spec = ContainerSpec(key, image, sandbox, "pod-1", log_path, command=("sleep", "1000"))
+    spec = ContainerSpec(key, image, sandbox, "pod-1", log_path, argv=("sleep", "1000"))
     print("starting", flush=True)
     await runtime.start_container(spec)
     print("started", flush=True)

@@ -20,6 +20,8 @@ from node.runtime.oci.cgroups import Cgroups
 from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
 from steersman_common.images.hosts import Hosts
+from steersman_common.kubelet.resolution import arguments, image_variables
+from steersman_common.kubelet.security import Security, with_image_user
 from tests.integration.registries import docker_registry
 from tests.support.patience import PATIENCE_S, wait_until
 
@@ -132,13 +134,17 @@ class Bench:
     async def spec(self, *argv, sandbox=None, container="main", attempt=0, image=None, **settings) -> ContainerSpec:
         sandbox = sandbox or await self.sandbox()
         key = ContainerKey(sandbox.pod_uid, "default", "pod-1", container, attempt)
+        image = image or await self.image()
+        settings["env"] = (*image_variables(image).items(), *settings.get("env", ()))
+        settings["security"] = with_image_user(settings.get("security", Security()), image.user)
+        settings.setdefault("working_dir", image.working_dir or "/")
         return ContainerSpec(
             key=key,
-            image=image or await self.image(),
+            image=image,
             sandbox=sandbox,
             hostname="pod-1",
             log_path=str(self.directory / "logs" / sandbox.pod_uid / container / f"{attempt}.log"),
-            command=argv or None,
+            argv=arguments(image, argv, ()),
             **settings,
         )
 

@@ -9,7 +9,7 @@ import pytest
 
 from lab import images
 from node.runtime.interface import (
-    CREATE_CONTAINER_CONFIG_ERROR,
+    CREATE_CONTAINER_ERROR,
     RUN_CONTAINER_ERROR,
     LogOptions,
     Mount,
@@ -40,7 +40,7 @@ async def test_a_container_gets_what_its_spec_says(bench, tmp_path):
         env=(("COLOR", "red"), ("COLOR", "blue")),
         working_dir="/var/www",
         mounts=(Mount(str(tmp_path), "/mnt", read_only=True),),
-        security=Security(run_as_user=33, supplemental_groups=(4000,), read_only_root=True),
+        security=Security(user="33", supplemental_groups=(4000,), read_only_root=True),
     )
     out, errors = await bench.text(container, "stdout"), await bench.text(container, "stderr")
     lines = out.splitlines()
@@ -63,7 +63,7 @@ async def test_an_unknown_user_is_refused_and_nothing_is_left(bench, registry, c
     images.push(images.build([images.busybox_files()], command=("id",), user="ghost"), registry, "library/ghost", "1")
     with pytest.raises(RuntimeFailure, match="unable to find user 'ghost'") as caught:
         await bench.run(image=await bench.image("ghost:1"))
-    assert caught.value.reason == CREATE_CONTAINER_CONFIG_ERROR
+    assert caught.value.reason == CREATE_CONTAINER_ERROR
     assert containerd.ctr("containers", "ls", "-q").stdout == ""
 
 

@@ -11,6 +11,7 @@ import pytest
 from lab import images
 from node.host.mounts import mount_tmpfs, unmount
 from node.runtime.interface import Mount, Resources, RuntimeFailure, SandboxSpec, Security
+from steersman_common.kubelet.capabilities import DEFAULT_CAPABILITIES
 
 ROOT = Path("/sys/fs/cgroup")
 
@@ -52,7 +53,7 @@ async def test_the_default_seccomp_profile_is_containerds(bench):
     assert mode(await bench.output_of("cat", "/proc/self/status", security=default)) == "2"
     refused = await bench.output_of("unshare", "-U", "true", security=default)
     assert "Operation not permitted" in refused
-    admin = Security(seccomp="RuntimeDefault", add_capabilities=("SYS_ADMIN",))
+    admin = Security(seccomp="RuntimeDefault", capabilities=frozenset({*DEFAULT_CAPABILITIES, "CAP_SYS_ADMIN"}))
     assert await bench.output_of("unshare", "-U", "true", security=admin) == "", (
         "what a capability is for stays allowed"
     )
@@ -95,7 +96,7 @@ async def test_root_of_a_pod_with_users_of_its_own_is_nobody_on_the_host(bench, 
         sandbox=sandbox,
         image=await bench.image("own-users:1"),
         mounts=(Mount(str(tmp_path), "/mnt"), Mount(str(bench.directory / "token"), "/token", read_only=True)),
-        security=Security(add_capabilities=("SYS_ADMIN",)),
+        security=Security(capabilities=frozenset({*DEFAULT_CAPABILITIES, "CAP_SYS_ADMIN"})),
     )
     await bench.printed(container, "up")
     lines = (await bench.text(container)).splitlines()

@@ -162,7 +162,7 @@ async def test_a_container_starts_though_the_last_one_of_its_pod_ends_at_that_mo
 
 async def test_a_container_has_its_user_and_stop_signal_also_after_adoption(bench):
     spec = await bench.spec("sleep", "1000")
-    security = replace(spec.security, run_as_user=1000, run_as_group=2000, supplemental_groups=(3000,))
+    security = replace(spec.security, user="1000", group="2000", supplemental_groups=(3000,))
     started = await bench.runtime.start_container(replace(spec, security=security, stop_signal="37"))
     await bench.again()
     await bench.runtime.start()

@@ -17,6 +17,7 @@ from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.kubelet.volumemounts import resolve_mounts
 
 VOLUMES = [
     {"name": "scratch", "emptyDir": {}},
@@ -75,7 +76,7 @@ def test_a_mount_that_a_repair_removed_is_back_when_a_container_starts(root: Pat
     mounts.unmount(place)
     place.rmdir()
     container = Container.from_dict({"name": "main", "volumeMounts": [{"name": "data", "mountPath": "/d"}]})
-    volumes.mounts(POD, container, {})
+    volumes.mounts(POD, resolve_mounts(POD, container, {}))
     assert (place / "table").read_text() == "rows"
 
 

@@ -22,7 +22,7 @@ def left(request, tmp_path, monkeypatch):
     """An agent's folder, as a version of each format left it; the same place as the fixture `node` has."""
     sample = unpack(FORMATS[request.param], tmp_path / "sample")
     shutil.copytree(sample / "node", tmp_path, dirs_exist_ok=True)
-    monkeypatch.setattr(mounts, "mount_tmpfs", lambda path, options: None)  # needs root, and would stay
+    monkeypatch.setattr(mounts, "mount", lambda *_, **__: None)  # needs root, and would stay
     return tmp_path
 
 

@@ -61,8 +61,8 @@ def test_references_are_replaced_as_kubernetes_does(text: str, result: str) -> N
     [
         ("$(POD)/logs", "web/logs", ""),
         ("$$(POD)", "$(POD)", ""),
-        ("$(NONE)", "", 'missing value for "NONE"'),
-        ("$(ROOT)", "", 'subPath "/tmp" must not be an absolute path'),
+        ("$(NONE)", "", "missing value for NONE"),
+        ("$(ROOT)", "", "SubPath `/tmp` must not be an absolute path"),
         ("a/$(UP)/b", "", "must not contain '..'"),
     ],
 )

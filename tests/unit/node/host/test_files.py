@@ -14,22 +14,24 @@ from click.testing import CliRunner
 from net.dns.resolvconf import parse_resolv_conf
 from node.main import run
 from node.pods.checkpoint import Checkpoint, LeaseRecord
-from node.podspec.etcfiles import host_network_hosts, hostname, hosts, kernel_name, resolv_conf
+from node.podspec.etcfiles import host_network_hosts, hosts, resolv_conf
 from node.podspec.surroundings import Surroundings
 from node.volumes.atomicwriter import write_payload
 from node.volumes.interface import VolumeError
 from node.volumes.subpath import opened
 from node.volumes.volumes import Volumes
 from steersman.types import ConfigMap, Pod, Secret
+from steersman_common.kubelet.hostnames import hostname, kernel_name
 from steersman_common.kubelet.payload import File, payload
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated
+from steersman_common.kubelet.volumemounts import resolve_mounts
 
 HOST = parse_resolv_conf("# a comment\nsearch example.org\nnameserver 192.0.2.1\noptions ndots:2 rotate\n")
 
 
 def test_cluster_first_names_the_cluster_then_the_host(pod: Any) -> None:
-    text = resolv_conf(Pod.from_dict(pod()), "10.96.0.10", "cluster.local", HOST)
+    text = resolv_conf(Pod.from_dict(pod()), "10.96.0.10", "cluster.local", HOST).text
     assert text == (
         "search default.svc.cluster.local svc.cluster.local cluster.local example.org\n"
         "nameserver 10.96.0.10\noptions ndots:5\n"
@@ -38,7 +40,7 @@ def test_cluster_first_names_the_cluster_then_the_host(pod: Any) -> None:
 
 def test_dns_policies_and_config(pod: Any) -> None:
     host = Pod.from_dict(pod(hostNetwork=True))
-    assert resolv_conf(host, "10.96.0.10", "cluster.local", HOST) == (
+    assert resolv_conf(host, "10.96.0.10", "cluster.local", HOST).text == (
         "search example.org\nnameserver 192.0.2.1\noptions ndots:2 rotate\n"
     )
     config = {
@@ -48,7 +50,7 @@ def test_dns_policies_and_config(pod: Any) -> None:
     }
     none = Pod.from_dict(pod(dnsPolicy="None", dnsConfig=config))
     assert (
-        resolv_conf(none, "10.96.0.10", "cluster.local", HOST)
+        resolv_conf(none, "10.96.0.10", "cluster.local", HOST).text
         == "search x.y\nnameserver 9.9.9.9\noptions ndots:1 edns0\n"
     )
 
@@ -56,9 +58,9 @@ def test_dns_policies_and_config(pod: Any) -> None:
 @pytest.mark.parametrize("nameserver", ["127.0.0.53", "127.0.1.1", "0.0.0.0", "::1", "fe80::1%eth0", "2001:db8::53"])
 def test_a_nameserver_that_only_the_host_reaches_is_replaced_by_cluster_dns(pod: Any, nameserver: str) -> None:
     host = parse_resolv_conf(f"nameserver {nameserver}\nnameserver 192.0.2.1\n")
-    own_network = resolv_conf(Pod.from_dict(pod(dnsPolicy="Default")), "10.96.0.10", "cluster.local", host)
+    own_network = resolv_conf(Pod.from_dict(pod(dnsPolicy="Default")), "10.96.0.10", "cluster.local", host).text
     assert own_network == "nameserver 10.96.0.10\nnameserver 192.0.2.1\n"
-    host_network = resolv_conf(Pod.from_dict(pod(hostNetwork=True)), "10.96.0.10", "cluster.local", host)
+    host_network = resolv_conf(Pod.from_dict(pod(hostNetwork=True)), "10.96.0.10", "cluster.local", host).text
     assert host_network == f"nameserver {nameserver}\nnameserver 192.0.2.1\n"
 
 
@@ -159,7 +161,7 @@ def test_a_sub_path_cannot_leave_its_volume(pod: Any, tmp_path: Path) -> None:
     volumes.set_up(found, around())
     (volumes.path(found, found.spec.volumes[0]) / "link").symlink_to("/")
     with pytest.raises(VolumeError, match="outside volume"):
-        volumes.mounts(found, found.spec.containers[0], {})
+        volumes.mounts(found, resolve_mounts(found, found.spec.containers[0], {}))
 
 
 def test_who_may_write_a_volume_may_write_its_sub_paths(tmp_path: Path) -> None:
@@ -229,13 +231,17 @@ def test_a_lease_counts_only_within_its_boot(tmp_path: Path) -> None:
     assert checkpoint.load_lease("boot-2") is None
 
 
-def test_a_directory_in_the_place_of_a_key_that_comes_later_does_not_stay(tmp_path: Path) -> None:
+def test_a_directory_in_the_place_of_a_key_that_comes_later_does_not_stay(pod: Any, tmp_path: Path) -> None:
     """A subPath named a key that was not there: it was mounted as an empty directory."""
-    write_payload(tmp_path, {"a": File(b"1", 0o644)}, "data-1")
-    (tmp_path / "late" / "below").mkdir(parents=True)
-    (tmp_path / "never").mkdir()
-    assert write_payload(tmp_path, {"a": File(b"1", 0o644), "late": File(b"2", 0o644)}, "data-2")
-    assert (tmp_path / "late").read_bytes() == b"2"
+    container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/x", "subPath": "a"}]}
+    source = {"name": "v", "configMap": {"name": "conf", "optional": True}}
+    found = Pod.from_dict(pod(volumes=[source], containers=[container]))
+    volumes, resolved = Volumes(tmp_path), resolve_mounts(found, found.spec.containers[0], {})
+    volumes.set_up(found, Surroundings())
+    assert Path(volumes.mounts(found, resolved)[0].source).is_dir()
+    volumes.refresh(found, around())
+    assert Path(volumes.mounts(found, resolved)[0].source).is_file()
+    assert (volumes.path(found, found.spec.volumes[0]) / "a").is_file()
 
 
 def test_paths_that_exclude_each_other_are_named(pod: Any) -> None:
@@ -255,4 +261,4 @@ def test_everybody_may_read_what_the_pod_says_whatever_the_agents_umask(pod: Any
         os.umask(before)
     top = Volumes(tmp_path).path(found, found.spec.volumes[0])
     modes = [path.stat().st_mode & 0o777 for path in (top, top / "..data", top / "d", top / "d" / "x")]
-    assert modes == [0o755, 0o755, 0o755, 0o644]
+    assert modes == [0o777, 0o755, 0o755, 0o644]

@@ -6,6 +6,7 @@ import pytest
 
 from node.host import sysctls
 from steersman.types import Pod
+from steersman_common.sysctls import forbidden, parse_allowed
 
 WANTED = (("net.ipv4.tcp_syncookies", "0"), ("kernel.shm_rmid_forced", "1"))
 
@@ -41,11 +42,11 @@ def test_parameters_are_set_in_new_namespaces_alone(
 )
 def test_a_node_admits_the_safe_and_the_allowed_sysctls(name: str, advice: str) -> None:
     pod = Pod.from_dict({"spec": {"securityContext": {"sysctls": [{"name": name, "value": "1"}]}}})
-    message = sysctls.forbidden(pod, sysctls.parse_allowed(["kernel.msg*,net.ipv4.ip_forward", "net/ipv4/conf/*"]))
+    message = forbidden(pod, parse_allowed(["kernel.msg*,net.ipv4.ip_forward", "net/ipv4/conf/*"]))
     assert advice in message if advice else not message
 
 
 @pytest.mark.parametrize("pattern", ["*", "kernel.*", "kernel.core_pattern", "net.*.forwarding"])
 def test_only_namespaced_sysctls_can_be_allowed(pattern: str) -> None:
     with pytest.raises(ValueError, match="not known to be namespaced"):
-        sysctls.parse_allowed([pattern])
+        parse_allowed([pattern])

@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 
-from node.pods.spec import security
 from node.runtime.interface import RuntimeFailure
 from node.runtime.oci import apparmor, selinux
 from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.security import security
+from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES
 from tests.unit.node import sabotage
 
@@ -122,7 +123,7 @@ async def test_the_hosts_files_are_never_relabelled(node: Any, pod: Any, tmp_pat
     worker = await node.start(
         pod(volumes=volumes, containers=[{"name": "main", "image": "busybox", "volumeMounts": mounts}])
     )
-    own, host = node.host.volumes.mounts(worker.pod, worker.pod.spec.containers[0], {})
+    own, host = node.host.volumes.mounts(worker.pod, resolve_mounts(worker.pod, worker.pod.spec.containers[0], {}))
     assert (own.relabel, host.relabel) == (True, False)
 
 

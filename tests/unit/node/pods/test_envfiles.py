@@ -66,7 +66,7 @@ def waiting(worker: PodWorker) -> dict[str, str]:
 
 async def test_a_container_gets_the_value_in_its_environment_and_arguments(node: Node) -> None:
     await start(node, lambda path: path.write_text("KEY='value'\n"))
-    assert (await variable(node), node.runtime.specs[(await node.running()).id].args) == ("value", ("value",))
+    assert (await variable(node), node.runtime.specs[(await node.running()).id].argv) == ("value", ("value",))
 
 
 @pytest.mark.parametrize("write", [lambda _: None, lambda path: path.write_text("OTHER='1'")], ids=["file", "key"])

@@ -9,9 +9,10 @@ import pytest
 
 from node.pods import termination
 from node.pods.credentials import node_auths, pull_secrets
-from node.pods.spec import key_of, log_file, message_file, security
+from node.pods.spec import key_of, log_file, message_file
 from node.runtime.interface import ERR_IMAGE_PULL, Exit, RuntimeFailure
 from steersman.types import Pod, Secret
+from steersman_common.kubelet.security import security
 
 
 def pull_auths(*arguments):
@@ -96,9 +97,9 @@ def test_the_containers_security_goes_over_the_pods(pod: Any) -> None:
     whole = {"runAsUser": 2, "runAsGroup": 3, "fsGroup": 4, "supplementalGroups": [5], "runAsNonRoot": True}
     found = Pod.from_dict(pod(securityContext=whole, containers=[{"name": "c", "securityContext": own}]))
     merged = security(found, found.spec.containers[0])
-    assert (merged.run_as_user, merged.run_as_group, merged.run_as_non_root) == (1, 3, True)
+    assert (merged.user, merged.group, merged.run_as_non_root) == ("1", "3", True)
     assert merged.supplemental_groups == (5, 4)
-    assert merged.drop_capabilities == ("ALL",)
+    assert merged.capabilities == frozenset()
     assert not merged.allow_privilege_escalation
     assert merged.seccomp == "Unconfined"
     profile = {"type": "Localhost", "localhostProfile": "a.json"}

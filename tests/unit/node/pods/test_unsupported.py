@@ -41,6 +41,7 @@ async def test_a_volume_that_cannot_be_mounted_holds_a_pod_in_an_upgraded_cluste
     assert "podCertificate" in worker.status()["containerStatuses"][0]["state"]["waiting"]["message"]
 
 
+@pytest.mark.usefixtures("fake_mounts")
 async def test_a_pod_starts_with_the_empty_source_that_remains_after_the_fix(node: Node) -> None:
     worker = await node.start(make_pod(containers=[MOUNTING], volumes=[{"name": "v", "projected": {"sources": [{}]}}]))
     assert worker.status()["phase"] == "Running"

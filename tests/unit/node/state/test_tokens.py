@@ -45,7 +45,7 @@ class Leader:
 
 @pytest.fixture
 def leader(node: Any, monkeypatch: pytest.MonkeyPatch) -> Leader:
-    monkeypatch.setattr(mounts, "mount_tmpfs", lambda path, options: None)
+    monkeypatch.setattr(mounts, "mount", lambda *_, **__: None)
     made = Leader(node.time.clock)
     node.host.tokens = ServiceAccountTokens(made, node.root / "pods", node.time.clock)
     return made

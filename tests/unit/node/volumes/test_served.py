@@ -19,6 +19,7 @@ from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.kubelet.volumemounts import resolve_mounts
 from steersman_common.volumedata import SWAPPING
 from tests.support.patience import PATIENCE_S
 
@@ -80,7 +81,7 @@ def test_a_block_volume_is_a_device_and_no_directory(pod: Any, tmp_path: Path) -
     volumes.set_up(found, around("Block"))
     assert volumes.devices(found, found.spec.containers[0]) == [Device("/dev/zero", "/dev/data", read_only=True)]
     with pytest.raises(VolumeError, match="volume v has volumeMode Block, but is specified in volumeMounts"):
-        volumes.mounts(found, user(pod, **mount).spec.containers[0], {})
+        volumes.mounts(found, resolve_mounts(found, user(pod, **mount).spec.containers[0], {}))
     volumes.set_up(user(pod), around("Filesystem"))
     with pytest.raises(VolumeError, match="volume v has volumeMode Filesystem, but is specified in volumeDevices"):
         volumes.devices(found, found.spec.containers[0])
@@ -105,7 +106,7 @@ def test_a_pod_that_is_torn_down_between_two_volumes_does_not_get_the_second(
     volumes = Volumes(tmp_path, [slow])
     sources = [{"name": "h", "hostPath": {"path": "/"}}, {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
     found = Pod.from_dict(pod(volumes=sources))
-    monkeypatch.setattr(hostpath, "check", lambda _source: volumes.tear_down(found.uid))
+    monkeypatch.setattr(hostpath, "check", lambda *_: volumes.tear_down(found.uid))
     with pytest.raises(VolumeError, match="no longer exists"):
         volumes.set_up(found, around("Filesystem"))
     assert slow.mounted == set()

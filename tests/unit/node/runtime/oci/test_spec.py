@@ -9,12 +9,12 @@ from node.runtime.interface import (
     Image,
     Mount,
     Resources,
-    RuntimeFailure,
     Sandbox,
     Security,
 )
 from node.runtime.oci import spec as oci
 from node.runtime.oci.users import User
+from steersman_common.kubelet.capabilities import ALL_CAPABILITIES
 
 IMAGE = Image("docker.io/library/x:1", "sha256:1", "sha256:2", 1, ("/entry",), ("default",), ("PATH=/img", "A=image"))
 SPEC = ContainerSpec(
@@ -24,7 +24,7 @@ SPEC = ContainerSpec(
     hostname="pod-1",
     log_path="/logs/0.log",
 )
-HOST = oci.HostLimits("parent", frozenset(oci.ALL_CAPABILITIES) - {"CAP_SYS_RESOURCE"}, 0)
+HOST = oci.HostLimits("parent", frozenset(ALL_CAPABILITIES) - {"CAP_SYS_RESOURCE"}, 0)
 
 
 ROOT = User()
@@ -34,27 +34,9 @@ def build(user=ROOT, **changes):
     return oci.build(replace(SPEC, **changes), "c1", user, HOST)
 
 
-@pytest.mark.parametrize(
-    ("command", "args", "argv"),
-    [
-        (None, None, ("/entry", "default")),
-        (None, ("a",), ("/entry", "a")),
-        (("/cmd",), None, ("/cmd",)),
-        (("/cmd",), ("a",), ("/cmd", "a")),
-    ],
-)
-def test_command_and_args_join_the_image_as_in_kubernetes(command, args, argv):
-    assert oci.arguments(IMAGE, command, args) == argv
-
-
-def test_nothing_to_run_is_refused():
-    with pytest.raises(RuntimeFailure, match="no command specified"):
-        oci.arguments(replace(IMAGE, entrypoint=(), command=()), None, None)
-
-
-def test_the_pods_environment_wins_over_the_images():
-    env = build(env=(("A", "1"), ("A", "2"), ("HOME", "/elsewhere")))["process"]["env"]
-    assert set(env) == {"PATH=/img", "HOSTNAME=pod-1", "HOME=/elsewhere", "A=2"}
+def test_the_specs_variables_override_the_defaults():
+    env = build(env=(("A", "1"), ("HOME", "/elsewhere")))["process"]["env"]
+    assert set(env) == {f"PATH={oci.DEFAULT_PATH}", "HOSTNAME=pod-1", "HOME=/elsewhere", "A=1"}
 
 
 def test_the_sandbox_is_joined_and_mount_and_pid_are_its_own():
@@ -74,21 +56,20 @@ def test_a_pod_on_the_host_joins_nothing_and_sets_no_hostname():
     assert spec["hostname"] == ""
 
 
-def test_capabilities_are_dropped_and_added_within_what_the_agent_holds():
-    only = build(security=Security(drop_capabilities=("ALL",), add_capabilities=("net_admin",)))["process"]
-    assert only["capabilities"]["bounding"] == ["CAP_NET_ADMIN"]
-    without = build(security=Security(drop_capabilities=("CAP_NET_RAW",)))["process"]["capabilities"]["effective"]
-    assert set(oci.DEFAULT_CAPABILITIES) - set(without) == {"CAP_NET_RAW"}
-    everything = build(security=Security(add_capabilities=("ALL",)))["process"]["capabilities"]["bounding"]
-    assert set(everything) == HOST.capabilities
-    with pytest.raises(RuntimeFailure, match="unknown capability CAP_FLY"):
-        build(security=Security(add_capabilities=("FLY",)))
+def test_capabilities_are_limited_to_those_that_the_host_can_grant():
+    security = Security(capabilities=frozenset({"CAP_NET_ADMIN", "CAP_SYS_RESOURCE"}))
+    assert build(security=security)["process"]["capabilities"]["bounding"] == ["CAP_NET_ADMIN"]
 
 
-def test_a_user_other_than_root_has_no_effective_capabilities():
-    capabilities = build(user=User(33, 33))["process"]["capabilities"]
-    assert capabilities["effective"] == capabilities["permitted"] == []
-    assert capabilities["bounding"]
+def test_a_user_other_than_root_may_keep_file_capabilities_but_inherits_none():
+    security = Security(capabilities=frozenset({"CAP_KILL"}))
+    capabilities = build(user=User(33, 33), security=security)["process"]["capabilities"]
+    assert capabilities == {"bounding": ["CAP_KILL"], "effective": ["CAP_KILL"], "permitted": ["CAP_KILL"]}
+
+
+def test_a_volume_at_dev_replaces_the_default_mounts_there_but_not_the_pods_shared_memory():
+    mounts = build(mounts=(Mount("/host/dev", "/dev"),))["mounts"]
+    assert [mount["source"] for mount in mounts if mount["destination"].startswith("/dev")] == ["/host/dev", "/s/shm"]
 
 
 def test_an_oom_score_below_the_agents_own_is_raised_to_it():
@@ -128,7 +109,7 @@ def test_mounts_keep_their_flags_and_what_is_below_may_be_read_only_too():
         "/t", "/token", read_only=True, recursive_read_only=True, flags=("nosuid",), propagation="HostToContainer"
     )
     linux = build(mounts=(token,))
-    assert linux["mounts"][-1]["options"] == ["rbind", "rslave", "nosuid", "rro"]
+    assert ["rbind", "rslave", "nosuid", "rro"] in [mount["options"] for mount in linux["mounts"]]
 
 
 @pytest.mark.parametrize(
