@@ -120,7 +120,7 @@ DEFAULTS: Final = {
         "while a node's Envoy is down, the pods of strict Services accept connections from outside the mesh",
     ),
     "kubelet-rules": Default(
-        "0.6.0",
+        "0.7.0",
         KUBELET_RULES,
         "true",
         "Nodes start, probe, refuse and confine containers as the kubelet does",
