@@ -15,6 +15,7 @@ import yaml
 from lab import cluster, images, registry_images
 from monitoring.manifests import GRAFANA_IMAGE, NAMESPACE
 from steersman.document import Document
+from tests.e2e.monitored import known_load
 from tests.e2e.raised import BUSYBOX, ROOT, Lab, eventually, pod
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
@@ -75,6 +76,25 @@ def test_everything_is_found_and_can_be_scraped(watched: Lab) -> None:
         return True
 
     eventually(scraped, "every target is up")
+
+
+def test_a_known_load_is_measured_once(watched: Lab) -> None:
+    """The pod and two Services are annotated. The queries are those of public dashboards, without Steersman's rules."""
+    watched.apply(*known_load.documents())
+
+    def measured() -> bool:
+        values = {}
+        for query in known_load.EXPECTED:
+            result = prometheus_get(watched, "query", query=query)["result"]
+            values[query] = float(result[0]["value"][1]) if result else None
+        assert values == known_load.EXPECTED
+        return True
+
+    try:
+        eventually(lambda: prometheus_get(watched, "query", query=known_load.WARMED_UP)["result"], "the load is steady")
+        eventually(measured, "each quantity has its true value", every=2)
+    finally:
+        watched.steer("delete", "pod/known", "pod/known-client", "service/known", "service/known-headless")
 
 
 def test_nodes_and_their_pods_may_not_ask_prometheus(watched: Lab) -> None:
