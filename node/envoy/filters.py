@@ -143,6 +143,21 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
     return packed(config)
 
 
+def error_counter(route_name: str, share: float) -> Packed:
+    """Count that share of a route's requests as errors that Envoy answers itself.
+
+    Envoy's statistics of a route cover only forwarded requests. A rate limit has counters of its own for each route, so
+    this is a limit that is never enforced.
+    """
+    fraction = type_pb2.FractionalPercent(numerator=round(share * 1e6), denominator=type_pb2.FractionalPercent.MILLION)
+    config = local_ratelimit_pb2.LocalRateLimit(
+        stat_prefix=route_name,
+        filter_enabled=core_pb2.RuntimeFractionalPercent(default_value=fraction),
+        token_bucket=type_pb2.TokenBucket(max_tokens=UNBOUNDED, fill_interval=duration(1)),
+    )
+    return packed(config)
+
+
 def connection_limit(route: Route) -> Packed:
     """Limit the requests in flight per client address. The agent does the counting."""
     metadata = [

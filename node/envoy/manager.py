@@ -107,11 +107,10 @@ class EnvoyManager:
         self._outdated.set()
 
     async def metrics(self) -> bytes:
-        """Return Envoy's Prometheus metrics, or nothing while it does not run."""
-        try:
-            return await statistics.read(self.process) if self.process.pid else b""
-        except OSError:
-            return b""
+        """Return Envoy's Prometheus metrics, or nothing while the node needs no Envoy."""
+        proxy_ports = self.ports()
+        is_needed = proxy_ports is not None and (proxy_ports.ports or self.member() is not None)
+        return await statistics.read(self.process) if is_needed or self.process.pid else b""
 
     async def run(self) -> None:
         """Run Envoy whenever the node has proxy ports or is in the mesh."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from http import HTTPStatus
 from typing import Final
 
 from google.protobuf.any_pb2 import Any
@@ -119,8 +120,23 @@ def _route(route: Route) -> route_pb2.Route:
     else:
         envoy_route.route.CopyFrom(_action(route))
         # Only forwarding routes get statistics, which are half of a route's cost.
-        envoy_route.stat_prefix = route.name.replace(".", "_")
+        envoy_route.stat_prefix = _statistics_name(route)
     return envoy_route
+
+
+def _statistics_name(route: Route) -> str:
+    return route.name.replace(".", "_")
+
+
+def _error_share(route: Route) -> float:
+    """Return the share of a route's requests that Envoy answers with a server error, instead of forwarding them."""
+    if route.redirect is not None:
+        return 0.0
+    if route.status:
+        return 1.0 if route.status >= HTTPStatus.INTERNAL_SERVER_ERROR else 0.0
+    total = sum(backend.weight for backend in route.backends)
+    invalid = sum(backend.weight for backend in route.backends if cluster_name(backend) == NOWHERE)
+    return invalid / total if total else 1.0
 
 
 def _direct_response(status: int) -> route_pb2.DirectResponseAction:
@@ -299,4 +315,6 @@ def _filters(route: Route) -> Mapping[str, Any]:
         filters.BODY_SIZE: filters.body_size_limit(route.max_body) if route.max_body else None,
         filters.SESSIONS: next((filters.persistent_session(key) for key in route.hash_by if key.persistent), None),
     }
+    if not route.limits and (share := _error_share(route)):
+        configs[filters.LIMITS] = filters.error_counter(_statistics_name(route), share)
     return {name: config for name, config in configs.items() if config is not None}

@@ -7,19 +7,38 @@ it exits. That counter therefore shows which routes exist.
 from __future__ import annotations
 
 import asyncio
+import re
+from collections.abc import Mapping
 from typing import Final
 
 from node.envoy.process import EnvoyProcess
+from node.metrics.exposition import Page, labels
 
 ROUTE_SERIES: Final = b"envoy_vhost_route_"
 ROUTE_LABELS: Final = (b'envoy_virtual_host="', b'envoy_route="')
+UP: Final = "steersman_envoy_up"
+ROUTE_ERRORS: Final = "steersman_envoy_route_errors_total"
+FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
+    UP: ("gauge", "1 if Envoy answers, otherwise 0. Absent while the node needs no Envoy."),
+    ROUTE_ERRORS: ("counter", "Server errors that Envoy returned because a route is invalid, by envoy_route."),
+}
+# The series of `filters.error_counter`. Only routes have a slash in their name.
+ERROR_COUNTER: Final = re.compile(rb'\nenvoy_http_local_rate_limit_enabled\{\w+="([^"/]*/[^"]*)"\} (\d+)')
 
 
 async def read(process: EnvoyProcess) -> bytes:
-    """Return the page for a scrape. Raises OSError."""
-    page = await process.ask("/stats/prometheus?usedonly")
-    totals = await process.ask("/stats/prometheus?filter=vhost.*upstream_rq_total$")
-    return await asyncio.to_thread(_without_deleted_routes, page, totals)
+    """Return the page for a scrape, on a node that needs Envoy."""
+    own = Page(FAMILIES)
+    try:
+        page = await process.ask("/stats/prometheus?usedonly")
+        totals = await process.ask("/stats/prometheus?filter=vhost.*upstream_rq_total$")
+    except OSError:
+        own.add(UP, "", 0)
+        return own.text().encode()
+    own.add(UP, "", 1)
+    for route, count in ERROR_COUNTER.findall(page):
+        own.add(ROUTE_ERRORS, labels({"envoy_route": route.decode()}), int(count))
+    return own.text().encode() + await asyncio.to_thread(_without_deleted_routes, page, totals)
 
 
 def _without_deleted_routes(page: bytes, totals: bytes) -> bytes:

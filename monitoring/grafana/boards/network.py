@@ -104,6 +104,7 @@ OF_ROUTE: Final = 'envoy_route=~"$route"'
 BACKENDS: Final = 'envoy_cluster_name=~".+/.+"'  # NAMESPACE/SERVICE_PORT, which leaves out the proxy's own clusters
 ANSWERS: Final = "envoy_vhost_route_upstream_rq"
 FAILED_SHARE: Final = "(max(cluster:failed_requests:ratio_rate1m) >= 0)"
+PROXY_DOWN: Final = -2  # a result that the panel shows in words
 NO_REQUESTS: Final = "No route received requests in this time range"
 
 
@@ -115,14 +116,15 @@ def _of_backends(counter: str) -> str:
 
 
 def failed_requests(details: str = "") -> Panel:
-    """Show the share of all routes' requests that failed."""
+    """Show the share of all routes' requests that failed. It is unknown while a node's proxy is down."""
+    share = otherwise(f"{FAILED_SHARE} * {queries.scraped(PROXIES)}", PROXIES, NO_VALUE)
     return number(
         "Failed requests",
-        otherwise(f"{FAILED_SHARE} * {queries.scraped(PROXIES)}", PROXIES, NO_VALUE),
+        f"{PROXY_DOWN} * group(steersman_envoy_up == 0) or {share}",
         panels.ERROR_RATE,
         panels.RATIO,
         "Requests to all routes that got a server error (5xx), or whose client gave up waiting.",
-        words={NO_VALUE: ("No requests", panels.NEUTRAL)},
+        words={NO_VALUE: ("No requests", panels.NEUTRAL), PROXY_DOWN: ("Proxy down", panels.BAD)},
         details=details,
     )
 

@@ -412,6 +412,17 @@ groups:
             nftables rejected the rules, so connections from this node may be routed to deleted pods. The steer-node log shows
             the failing rule. Look for other programs that modify the table.
 
+      # Requests that reach no proxy cannot be counted, so SteersmanRouteFailing does not see them.
+      - alert: SteersmanProxyDown
+        expr: last_over_time(steersman_envoy_up[1m]) == 0
+        for: 2m
+        labels: {<<: *node, severity: critical}
+        annotations:
+          summary: "Envoy does not run on node {{ $labels.node }}"
+          description: >-
+            Requests for Ingresses and Gateways that arrive at this node fail. The node's event ProxyMissing and the file
+            envoy.log in the agent's data directory say why.
+
       - alert: NodeMemoryHigh
         expr: node:memory_utilization:ratio > 0.9
         for: 10m

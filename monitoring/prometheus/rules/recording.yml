@@ -60,6 +60,7 @@ groups:
 
   # Envoy counts a request for its route when it has a connection to a pod, and counts a status code when it answers.
   # A request whose client gives up has no code. If that happens while Envoy connects, only the backend counts it.
+  # The agent counts the errors of invalid routes, which Envoy answers itself.
   - name: routes
     rules:
       - record: envoy_route:answered_requests:rate1m
@@ -78,13 +79,23 @@ groups:
             0
           )
           or 0 * envoy_route:answered_requests:rate1m
+      - record: envoy_route:invalid_requests:rate1m
+        expr: sum by (envoy_route) (rate(steersman_envoy_route_errors_total[1m])) > 0
       - record: envoy_route:requests:rate1m
-        expr: envoy_route:answered_requests:rate1m + envoy_route:unanswered_requests:rate1m
-      - record: envoy_route:failed_requests:rate1m
+        expr: |
+          envoy_route:answered_requests:rate1m + envoy_route:unanswered_requests:rate1m + envoy_route:invalid_requests:rate1m
+          or envoy_route:answered_requests:rate1m + envoy_route:unanswered_requests:rate1m
+          or envoy_route:invalid_requests:rate1m
+      - record: envoy_route:failed_forwarded_requests:rate1m
         expr: |
           envoy_route:unanswered_requests:rate1m
           + sum by (envoy_route) (rate(envoy_vhost_route_upstream_rq{job="envoy", envoy_response_code=~"5.."}[1m]))
           or envoy_route:unanswered_requests:rate1m
+      - record: envoy_route:failed_requests:rate1m
+        expr: |
+          envoy_route:failed_forwarded_requests:rate1m + envoy_route:invalid_requests:rate1m
+          or envoy_route:failed_forwarded_requests:rate1m
+          or envoy_route:invalid_requests:rate1m
       - record: envoy_cluster:cancelled_requests:rate1m
         expr: |
           sum by (envoy_cluster_name) (rate(envoy_cluster_upstream_rq_cancelled{job="envoy", envoy_cluster_name=~".+/.+"}[1m]))

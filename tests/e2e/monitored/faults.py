@@ -141,7 +141,7 @@ def failed_backup(cluster: Monitored) -> Iterator[str]:
 
 
 SAMPLE = (
-    Fault("dead node", dead_node, "KubeNodeNotReady", 120, ("SteersmanRouteFailing",)),
+    Fault("dead node", dead_node, "KubeNodeNotReady", 90, ("SteersmanRouteFailing",)),
     Fault("lost quorum", lost_quorum, "SteersmanNoLeader", 90, survivors=1),
 )
 # The faults that cause elections are far apart, because four elections in 15 minutes have an alert of their own.
@@ -158,7 +158,7 @@ ALL = (
     Fault("full claim", full_claim, "KubePersistentVolumeFillingUp", 150),
     Fault("failing route", partial(broken_route, mode="fail"), "SteersmanRouteFailing", 240),
     Fault("hanging route", partial(broken_route, mode="hang"), "SteersmanRouteFailing", 240),
-    Fault("dead member", dead_member, "SteersmanMemberDown", 120),
+    Fault("dead member", dead_member, "SteersmanMemberDown", 90),
     Fault(
         "full disk",
         full_disk,

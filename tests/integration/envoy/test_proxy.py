@@ -10,6 +10,7 @@ import socket
 import ssl
 from base64 import b64encode
 from collections.abc import Iterator
+from pathlib import Path
 
 import aiohttp
 import grpc.aio
@@ -21,7 +22,7 @@ from net.view import OpenPort
 from node.envoy.clusters import cluster_name
 from node.envoy.secrets import self_signed
 from steersman.types import Ingress, Secret
-from steersman.types.proxy import BackendTLS, HeaderChanges, Route
+from steersman.types.proxy import Backend, BackendTLS, HeaderChanges, Route
 from tests.integration.envoy.conftest import Node, echo, named
 from tests.support.patience import PATIENCE_S, until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -362,3 +363,32 @@ async def test_a_rejected_rule_affects_only_itself_and_is_reported_on_its_ingres
     assert {(owner["kind"], owner["uid"]) for owner in node.warned} == {("Ingress", "open"), ("Ingress", "admin")}
     for path, expected in (("/", 200), ("/open", 200), ("/admin", 503)):
         await node.until(session, lambda status, _, expected=expected: status == expected, path)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"status": 500}, {"backends": (Backend(),)}, {"backends": (Backend(weight=0),)}],
+    ids=["refused-rule", "invalid-backend", "no-weight"],
+)
+async def test_metrics_count_the_errors_that_the_proxy_answers_itself(
+    node: Node, session: aiohttp.ClientSession, fields: dict[str, object]
+) -> None:
+    node.service("web", await node.backend(echo))
+    node.serve(ingress(rule("/", host="broken.example")), ingress(rule("/", host="ready.example"), "ready"))
+    hosts = node.assignments.objects["ProxyHost"]
+    broken = Route(name="httproute/shop/web.v2", **fields)
+    hosts["http-80/broken.example"] = replace(hosts["http-80/broken.example"], routes=(broken,))
+    await node.until(session, lambda status, _: status == 200, headers={"host": "ready.example"})
+    assert [await status_of(node, session, "broken.example") for _ in range(3)] == [500] * 3
+    metrics = (await node.proxy.metrics()).decode()
+    counted = re.findall(r"^steersman_envoy_route_errors_total.*", metrics, re.MULTILINE)
+    assert counted == ['steersman_envoy_route_errors_total{envoy_route="httproute/shop/web_v2"} 3']
+    assert "steersman_envoy_up 1\n" in metrics
+
+
+async def test_metrics_show_an_envoy_that_cannot_start(node: Node, tmp_path: Path) -> None:
+    await node.stop()
+    node.start(tmp_path / "missing")
+    node.serve(ingress(rule("/")))
+    await until(lambda: node.proxy.start_error)
+    assert b"steersman_envoy_up 0\n" in await node.proxy.metrics()

@@ -236,6 +236,9 @@ CASES: dict[str, Case] = {
         1,
         'node="n"',
     ),
+    "SteersmanProxyDown": Case(
+        {'steersman_envoy_up{node="n"}': "0x99"}, {'steersman_envoy_up{node="n"}': "0 0 1x99"}, 2, 'node="n"'
+    ),
     "NodeMemoryHigh": Case(
         {'container_memory_working_set_bytes{id="/",node="n"}': "95x99", 'machine_memory_bytes{node="n"}': "100x99"},
         {'container_memory_working_set_bytes{id="/",node="n"}': "80x99", 'machine_memory_bytes{node="n"}': "100x99"},

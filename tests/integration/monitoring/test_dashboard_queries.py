@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from monitoring.grafana import dashboards
+from monitoring.grafana.boards.network import PROXY_DOWN
 from monitoring.grafana.queries import NO_VALUE
 from monitoring.prometheus import configuration
 
@@ -88,6 +89,7 @@ WATCHDOG = {
     'node:memory_utilization:ratio{node="a"}': "0x20",
 }
 CASES = {
+    "a_proxy_that_is_down_is_shown": ({"steersman_envoy_up": "0x20"}, ("cluster", "Failed requests"), PROXY_DOWN),
     "the_watchdog_is_not_a_problem": (WATCHDOG, ("cluster", "Alerts firing"), 0),
     "a_minority_of_members_is_no_quorum": (ONE_OF_THREE, ("cluster", "Members reachable"), NO_VALUE),
     "the_state_that_a_minority_serves_is_unknown": (MIXED | ONE_OF_THREE, ("cluster", "Nodes ready"), None),

@@ -267,6 +267,11 @@ def test_a_route_whose_clients_give_up_fires(tmp_path: Path) -> None:
     fires(tmp_path, series, "4m", "SteersmanRouteFailing httproute/web.v2")
 
 
+def test_an_invalid_route_that_the_proxy_answers_itself_fires(tmp_path: Path) -> None:
+    series = {'steersman_envoy_route_errors_total{envoy_route="httproute/shop/web"}': "0+15x200"}
+    fires(tmp_path, series, "4m", "SteersmanRouteFailing httproute/web")
+
+
 def test_a_backend_that_accepts_no_connection_fires_for_its_service(tmp_path: Path) -> None:
     series = {'envoy_cluster_upstream_rq_cancelled{envoy_cluster_name="shop/web_80#1a2b"}': "0+15x200"}
     fires(tmp_path, series, "4m", "SteersmanBackendUnreachable service/web")
