@@ -2,6 +2,8 @@
 
 Envoy deletes a route's `upstream_rq_total` with the route, but keeps its series for status codes and durations until
 it exits. That counter therefore shows which routes exist.
+
+The page also has `FAMILIES`, which Envoy does not export.
 """
 
 from __future__ import annotations
@@ -12,7 +14,6 @@ from collections.abc import Mapping
 from typing import Final
 
 from node.envoy.process import EnvoyProcess
-from node.metrics.exposition import Page, labels
 
 ROUTE_SERIES: Final = b"envoy_vhost_route_"
 ROUTE_LABELS: Final = (b'envoy_virtual_host="', b'envoy_route="')
@@ -28,17 +29,21 @@ ERROR_COUNTER: Final = re.compile(rb'\nenvoy_http_local_rate_limit_enabled\{\w+=
 
 async def read(process: EnvoyProcess) -> bytes:
     """Return the page for a scrape, on a node that needs Envoy."""
-    own = Page(FAMILIES)
     try:
         page = await process.ask("/stats/prometheus?usedonly")
         totals = await process.ask("/stats/prometheus?filter=vhost.*upstream_rq_total$")
     except OSError:
-        own.add(UP, "", 0)
-        return own.text().encode()
-    own.add(UP, "", 1)
-    for route, count in ERROR_COUNTER.findall(page):
-        own.add(ROUTE_ERRORS, labels({"envoy_route": route.decode()}), int(count))
-    return own.text().encode() + await asyncio.to_thread(_without_deleted_routes, page, totals)
+        return _family(UP, {"": 0})
+    errors = {f'{{envoy_route="{route.decode()}"}}': int(count) for route, count in ERROR_COUNTER.findall(page)}
+    own = _family(UP, {"": 1}) + _family(ROUTE_ERRORS, errors)
+    return own + await asyncio.to_thread(_without_deleted_routes, page, totals)
+
+
+def _family(name: str, values: Mapping[str, int]) -> bytes:
+    """Render a family. `values` is keyed by the labels, with their braces."""
+    kind, description = FAMILIES[name]
+    samples = "".join(f"{name}{labels} {value}\n" for labels, value in values.items())
+    return f"# HELP {name} {description}\n# TYPE {name} {kind}\n{samples}".encode()
 
 
 def _without_deleted_routes(page: bytes, totals: bytes) -> bytes:
