@@ -23,6 +23,7 @@ from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolum
 from steersman_common import conditionfields, podencryption, proxyhealth
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.ipfamilies import Family, family_of, pod_cidrs
+from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
 from steersman_common.labels import ZONE_LABEL
 from steersman_common.localvolumes import JOURNAL, is_local, node_of
 from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
@@ -309,6 +310,22 @@ class NodeDocument(RawObject, frozen=True):
         )
 
 
+@of_kind(NodeLabels)
+class NodeLabelsDocument(RawObject, frozen=True):
+    """All labels of a Node. Only that node gets them."""
+
+    @classmethod
+    def of(cls, node: NodeDocument) -> Self:
+        metadata = node.metadata
+        fields = {
+            "name": node.name,
+            "uid": node.uid,
+            "resourceVersion": metadata.resource_version,
+            "labels": metadata.labels,
+        }
+        return cls.decode(msgspec.json.encode({"apiVersion": cls.API_VERSION, "kind": cls.KIND, "metadata": fields}))
+
+
 @of_kind(Pod)
 class PodDocument(RawObject, frozen=True):
     """A Pod, with its node and the ConfigMaps, Secrets and claims ("namespace/name") that it references."""
@@ -320,6 +337,7 @@ class PodDocument(RawObject, frozen=True):
     finished: bool = False
     account: str = "default"  # the service account that it runs as
     peer: PodPeer | None = None  # the view for NetworkPolicies; None for host-network and finished pods
+    needs_node_labels: bool = False
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
@@ -338,6 +356,7 @@ class PodDocument(RawObject, frozen=True):
             finished=pod.finished,
             account=pod.spec.service_account_name or "default",
             peer=None if pod.spec.host_network or pod.finished else _peer(pod),
+            needs_node_labels=needs_node_labels(pod),
         )
 
 

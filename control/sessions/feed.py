@@ -12,6 +12,7 @@ Other kinds are routed as follows:
 - A local PersistentVolume also goes to the node that hosts it, which removes the directory when the volume is deleted.
 - A hand-made PersistentVolume with a host path goes to the nodes that may have its data, so that they never erase it.
 - A VolumeAttachment or TrashedVolume goes to its node.
+- A node gets all of its own labels with a pod that has bypassed the scheduler, to check the pod's selectors.
 - A NetworkPolicy goes to the nodes of the pods that it selects, with data about its peers (see `networkpolicies`).
 
 ConfigMaps and Secrets are not cached, because a cluster can have many that no pod uses. The feeds watch only their
@@ -41,6 +42,7 @@ from control.sessions.documents import (
     NamespaceDocument,
     NetworkPolicyDocument,
     NodeDocument,
+    NodeLabelsDocument,
     PodDocument,
     RawObject,
     RuntimeClassDocument,
@@ -75,6 +77,7 @@ MESSAGE_BYTES = 1 << 20
 KINDS: tuple[type[RawObject], ...] = (  # in the order in which they are sent
     NamespaceDocument,
     NodeDocument,
+    NodeLabelsDocument,
     RuntimeClassDocument,
     CSIDriverDocument,
     ServiceDocument,
@@ -94,6 +97,7 @@ KINDS: tuple[type[RawObject], ...] = (  # in the order in which they are sent
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 OF_ONE_NODE: Final = (VolumeAttachmentDocument.KIND, TrashedVolumeDocument.KIND)
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
+DERIVED: Final = (PodPeerDocument.KIND, NodeLabelsDocument.KIND)  # made from the objects of other kinds
 CUSTOM_DNS: Final = ("ConfigMap", corefile.KEY)  # every node needs it
 # The kinds that are watched by name only, and are not cached.
 NAMED: Final[dict[str, type[RawObject]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
@@ -160,7 +164,7 @@ class Feeds:
             ),
         }
         for kind in KINDS:
-            if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, PodPeerDocument.KIND):
+            if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, *DERIVED):
                 self._caches[kind.KIND] = GuardedCache(client, kind, by_pages=True)
         self._watched_caches = tuple(self._caches.values())
         self.published = {kind: Published() for kind in PUBLISHED}
@@ -235,6 +239,9 @@ class Feeds:
             return None if stored is None else NAMED[kind].decode(stored.value)
         if kind == PodPeerDocument.KIND:
             return self._policies.peer(key)
+        if kind == NodeLabelsDocument.KIND:
+            node = self.nodes.get("", key)
+            return None if node is None else NodeLabelsDocument.of(node)
         namespace, slash, name = key.rpartition("/")
         return self._caches[kind].get(namespace if slash else "", name)
 
@@ -344,6 +351,8 @@ class Feeds:
                 return False
             is_stored_here = volume.node_name == node or volume.hand_made_on in self._hosts(node)
             return is_stored_here or self.needed("PersistentVolumeClaim", volume.claim, node)
+        if kind == NodeLabelsDocument.KIND:
+            return key == node
         if kind in OF_ONE_NODE:
             document = self._caches[kind].get("", key)
             return document is not None and document.node_name == node
@@ -466,6 +475,8 @@ class Feeds:
 
     def _with_references(self, pod: PodDocument) -> list[Mark]:
         marks = [("Pod", pod.key)]
+        if pod.needs_node_labels:
+            marks.append((NodeLabelsDocument.KIND, pod.node_name))
         for kind, keys in (("ConfigMap", pod.config_maps), ("Secret", pod.secrets)):
             marks += [(kind, key) for key in keys]
         for key in pod.claims:

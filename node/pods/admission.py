@@ -8,7 +8,7 @@ from typing import Any
 from node.pods.host import PodHost
 from steersman.types.core import Pod
 from steersman_common import podfeatures
-from steersman_common.kubelet.admission import SYSCTL_FORBIDDEN, NodeState, needs_apparmor
+from steersman_common.kubelet.admission import SYSCTL_FORBIDDEN, NodeLabels, NodeState, needs_apparmor
 from steersman_common.kubelet.obstacles import Obstacle, Step, find_obstacle
 from steersman_common.kubelet.security import security_contexts
 from steersman_common.kubelet.sources import Sources
@@ -20,9 +20,11 @@ def obstacle(host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None
     objects = host.assignments.objects
     # An agent that starts without the control plane may not know the cluster's defaults yet.
     knows_defaults = "kube-system" in objects["Namespace"]
+    labelled = objects[NodeLabels.KIND].get(host.node.name)  # members of earlier versions send none
     node = NodeState(
         name=host.node.name,
         allocatable=host.node.allocatable,
+        labels=labelled.metadata.labels if labelled is not None else None,
         allowed_unsafe_sysctls=host.node.allowed_unsafe_sysctls,
         apparmor_problem=host.node.apparmor_problem() if step is Step.ADMISSION and needs_apparmor(pod) else "",
         shutting_down=host.shutting_down,

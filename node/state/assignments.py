@@ -27,6 +27,7 @@ from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.kubelet.admission import NodeLabels
 from steersman_common.references import claim_names, config_map_names, secret_names
 from steersman_common.trash import TrashedVolume
 
@@ -46,6 +47,7 @@ KINDS: dict[str, type[KubeObject]] = {
         CSIDriver,
         VolumeAttachment,
         Node,
+        NodeLabels,
         Namespace,
         Service,
         EndpointSlice,
@@ -85,6 +87,8 @@ class Difference:
                 self.volumes = True
             case "TrashedVolume":
                 pass  # the trash polls for changes
+            case "NodeLabels":
+                pass  # they are read when a pod is admitted
             case "ProxyHost" | "ProxyPorts":
                 self.proxy = True
             case _:

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import ClassVar, Final, NamedTuple
 
 from steersman import quantity
-from steersman.types import Node, ObjectMeta
+from steersman.types import KubeObject, Node, ObjectMeta
 from steersman.types.core import Pod
 from steersman_common import sysctls
 from steersman_common.kubelet.security import security_contexts
@@ -46,6 +46,15 @@ class NodeState:
     waits_for_features: bool = True  # whether the cluster has the default `wait-for-unsupported-features`
 
 
+class NodeLabels(KubeObject, frozen=True):
+    """A node's labels, as sent to that node with a pod that `needs_node_labels`. It is never stored."""
+
+    API_VERSION: ClassVar[str] = "steersman.io/v1"
+    KIND: ClassVar[str] = "NodeLabels"
+    PLURAL: ClassVar[str] = "nodelabels"
+    NAMESPACED: ClassVar[bool] = False
+
+
 class Rejection(NamedTuple):
     """The reason and message of a pod that fails without starting."""
 
@@ -65,7 +74,7 @@ def rejection(pod: Pod, node: NodeState, *, kubelet_rules: bool) -> Rejection | 
         return Rejection("NodeShutdown", SHUTTING_DOWN)
     if not _admitted_under(set(node.pressure), pod):
         return Rejection("Evicted", f"The node had condition: [{' '.join(sorted(node.pressure))}]. ")
-    if kubelet_rules and not matches_selectors(pod, node):
+    if kubelet_rules and needs_node_labels(pod) and not matches_selectors(pod, node):
         message = "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector"
         return Rejection(NODE_AFFINITY, message)
     if any(_conflict(port, other) for port in ports_of(pod) for other in node.used_ports):
@@ -85,6 +94,11 @@ def lacks_capacity(resource: str, amount: int, allocatable: Mapping[str, str]) -
     if amount <= capacity:
         return ""
     return f"Node didn't have enough capacity: {resource}, requested: {amount}, capacity: {capacity}"
+
+
+def needs_node_labels(pod: Pod) -> bool:
+    """Whether a pod selects nodes, and neither a scheduler nor its node has checked that yet."""
+    return bool(pod.spec.node_selector or pod.spec.affinity) and pod.condition("PodScheduled") is None
 
 
 def matches_selectors(pod: Pod, node: NodeState) -> bool:

@@ -11,6 +11,7 @@ from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Servic
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
 from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_cli.commands.admin import _kubeletrules
 from steersman_cli.compose._claims import PROJECT
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
@@ -208,14 +209,14 @@ async def _forecast_strict_mesh(client: AsyncClient) -> list[str]:
 
 
 async def _forecast_kubelet_rules(client: AsyncClient) -> list[str]:
-    hooks = [
-        f"pod/{pod.name} -n {pod.namespace} cannot start if the postStart hook of container {container.name} "
-        "waits for a later container"
+    labels = {node.name: node.metadata.labels for node in await client.list(Node)}
+    effects = [
+        f"pod/{pod.name} -n {pod.namespace}: {effect}"
         for pod in await client.list(Pod)
-        for container in pod.spec.containers[:-1]
-        if container.lifecycle is not None and container.lifecycle.post_start is not None
+        if not pod.finished
+        for effect in _kubeletrules.effects(pod, labels.get(pod.spec.node_name))
     ]
-    return ["Each container gets the rules when it next starts.", *hooks]
+    return [*effects, _kubeletrules.UNSEEN]
 
 
 # For each default, the function that lists its effects on existing objects.

@@ -99,6 +99,25 @@ async def test_a_node_is_not_sent_the_managed_fields_of_a_pod(plane: Plane) -> N
     assert msgspec.json.decode(plane.feeds.get("Pod", "default/web").for_nodes) == stored
 
 
+async def test_a_node_gets_its_labels_before_a_pod_that_bypassed_the_scheduler(plane: Plane) -> None:
+    await plane.client.create(
+        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "fast", "labels": {"disk": "ssd"}}}
+    )
+    await plane.caught_up()
+    feed = plane.feeds.open("fast")
+    drain(feed)
+    spec = {"nodeName": "fast", "nodeSelector": {"disk": "ssd"}, "containers": [{"name": "c", "image": "i"}]}
+    await plane.client.create(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web", "namespace": "default"}, "spec": spec}
+    )
+    await plane.caught_up()
+    assert [event for event in drain(feed) if event[1] != "ConfigMap"] == [
+        ("ADDED", "NodeLabels", "fast"),
+        ("ADDED", "Pod", "web"),
+    ]
+    assert msgspec.json.decode(plane.feeds.get("NodeLabels", "fast").for_nodes)["metadata"]["labels"]["disk"] == "ssd"
+
+
 async def test_every_node_gets_the_custom_dns_names(plane: Plane) -> None:
     await plane.create("Namespace", "kube-system")
     feed = plane.feeds.open("node-1")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from steersman.types import ConfigMap, Pod
-from steersman_common.kubelet.admission import NodeState
+from steersman_common.kubelet.admission import NodeLabels, NodeState
 from steersman_common.kubelet.obstacles import Step, find_obstacle
 from steersman_common.kubelet.sources import Sources
 from steersman_common.newdefaults import KUBELET_RULES
@@ -18,12 +18,13 @@ TOKEN = {"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path":
 
 
 def with_fields(pod: Any, container: Any, spec: Any) -> Any:
-    return pod(containers=[{"name": "main", "image": "busybox", **container}], **spec)
+    return pod(containers=[{"name": "main", "image": "busybox", **container}], **spec) | {"status": {}}
 
 
 @pytest.mark.parametrize(
     ("container", "spec", "reason"),
     [
+        ({}, {"nodeSelector": {"disk": "hdd"}}, "NodeAffinity"),
         ({}, {"os": {"name": "windows"}}, "PodOSNotSupported"),
         ({}, {"securityContext": {"sysctls": [{"name": "vm.max_map_count", "value": "1"}]}}, "SysctlForbidden"),
         ({"resources": {"requests": {"cpu": "3"}}}, {}, "OutOfcpu"),
@@ -58,7 +59,7 @@ def with_fields(pod: Any, container: Any, spec: Any) -> Any:
 @pytest.mark.usefixtures("fake_mounts")
 async def test_the_agent_reports_the_obstacle(node: Any, pod: Any, container: Any, spec: Any, reason: str) -> None:
     document = with_fields(pod, container, spec)
-    state = NodeState("node-1", node.host.node.allocatable)
+    state = NodeState("node-1", node.host.node.allocatable, labels={})
     sources = Sources(config_maps={SETTINGS.key: SETTINGS})
     obstacle = find_obstacle(Pod.from_dict(document), document["spec"], state, sources)
     assert obstacle is not None
@@ -66,6 +67,7 @@ async def test_the_agent_reports_the_obstacle(node: Any, pod: Any, container: An
 
     node.set_default(KUBELET_RULES, adopted=True)
     node.add(SETTINGS)
+    node.add(NodeLabels.from_dict({"metadata": {"name": "node-1"}}))
     status = (await node.start(document)).status()
     assert status["phase"] == obstacle.phase
     assert not node.runtime.specs
@@ -91,3 +93,15 @@ def test_only_the_objects_decide(pod: Any, container: Any, spec: Any, reason: st
     state = NodeState("node-1", labels={"disk": "ssd"})
     obstacle = find_obstacle(Pod.from_dict(document), document["spec"], state, Sources())
     assert (obstacle and obstacle.reason) == reason
+
+
+@pytest.mark.parametrize(
+    ("rules", "status"), [(False, {}), (True, {"conditions": [{"type": "PodScheduled", "status": "True"}]})]
+)
+async def test_selectors_stop_no_scheduled_pod_and_none_in_an_older_cluster(
+    node: Any, pod: Any, rules: bool, status: Any
+) -> None:
+    node.set_default(KUBELET_RULES, adopted=rules)
+    node.add(NodeLabels.from_dict({"metadata": {"name": "node-1"}}))
+    worker = await node.start(pod(nodeSelector={"disk": "hdd"}) | {"status": status})
+    assert worker.status()["phase"] == "Running"

@@ -48,7 +48,9 @@ def around(mode: str, *access: str) -> Surroundings:
     spec = {"slow": {}, "volumeMode": mode, "accessModes": list(access), "claimRef": {"uid": "c"}}
     return Surroundings(
         claims={"default/data": PersistentVolumeClaim.from_dict(claim)},
-        persistent_volumes={"pv": PersistentVolume.from_dict({"metadata": {"name": "pv"}, "spec": spec})},
+        persistent_volumes={
+            "pv": PersistentVolume.from_dict({"metadata": {"name": "pv", "annotations": {}}, "spec": spec})
+        },
     )
 
 
@@ -69,6 +71,16 @@ def test_nothing_stays_mounted_for_a_pod_that_ended_while_its_disk_was_slow(pod:
     late.join(PATIENCE_S)
     end.join(PATIENCE_S)
     assert slow.mounted == set()
+
+
+@pytest.mark.parametrize(("gid", "groups"), [("1234", (1234,)), ("staff", ()), ("4294967295", ())])
+def test_a_volumes_gid_annotation_gives_the_pod_that_group(pod: Any, tmp_path: Path, gid: str, groups: Any) -> None:
+    slow, surroundings = Slow(), around("Filesystem")
+    slow.answer.set()
+    surroundings.persistent_volumes["pv"].metadata.annotations["pv.beta.kubernetes.io/gid"] = gid
+    volumes = Volumes(tmp_path, [slow])
+    volumes.set_up(user(pod), surroundings)
+    assert volumes.groups(user(pod)) == groups
 
 
 def test_a_block_volume_is_a_device_and_no_directory(pod: Any, tmp_path: Path) -> None:
