@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from net.plan import is_pod_link
+from net.plan import OWN_LINKS, is_pod_link
 from node.metrics.cgroups import Cgroup, DiskIo
 from node.metrics.exposition import Page, labels
 from node.metrics.host import Filesystem, Interface
@@ -105,8 +105,9 @@ def _node(page: Page, readings: Readings, identity: Mapping[str, str], at: float
     base_labels = {"container": "", "id": "/", "image": "", "name": "", "namespace": "", "pod": ""}
     _usage(page, base_labels, node.cgroup)
     _disk_io(page, base_labels, node.cgroup, readings)
-    # The node's end of a veth pair would repeat the pod's traffic.
-    _interfaces(page, base_labels, [interface for interface in node.interfaces if not is_pod_link(interface.name)])
+    # The links of the pod network would count the same packets several times.
+    outer = [link for link in node.interfaces if link.name not in OWN_LINKS and not is_pod_link(link.name)]
+    _interfaces(page, base_labels, outer)
     _disk(page, base_labels, node.disk, node.disk)
     label_text = labels(base_labels)
     page.add("container_last_seen", label_text, at)

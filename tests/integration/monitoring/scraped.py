@@ -21,7 +21,7 @@ import yaml
 
 from control.insight.targets import Objects, groups
 from monitoring.prometheus import configuration
-from net.plan import pod_link
+from net.plan import BRIDGE, TUNNEL, pod_link
 from node.metrics import cadvisor, resource
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Filesystem, Interface
@@ -39,7 +39,7 @@ POD_RECEIVED_BYTES = 1000
 
 
 def readings() -> Readings:
-    """A node with one pod of two containers. The pod's traffic also passes the node's end of its veth pair."""
+    """A node with one pod of two containers. The pod's traffic passes four interfaces of the node."""
     at = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
     containers = []
     for name in ("main", "side"):
@@ -48,7 +48,7 @@ def readings() -> Readings:
     traffic = (POD_RECEIVED_BYTES, 1, 0, 0, 0, 0, 0, 0)
     cgroup = Cgroup(memory_usage=2 * CONTAINER_BYTES)
     pod = PodReading("u1", "shop", "web", "/podu1", cgroup, at, (Interface("eth0", *traffic),), containers)
-    interfaces = Interface("eth0", *traffic), Interface(pod_link("u1"), *traffic)
+    interfaces = [Interface(name, *traffic) for name in ("eth0", TUNNEL, BRIDGE, pod_link("u1"))]
     return Readings(at, NodeReading("/", Cgroup(), interfaces, Filesystem(1, 1), 1 << 30, 0, 2, at), (pod,))
 
 
