@@ -310,7 +310,7 @@ groups:
           description: >-
             Check the members' logs for the errors. Writes fail when there is no leader or the store exceeds its quota.
 
-      # Calls fail for some seconds when a pod's node dies. That alone is no alert.
+      # Calls fail for some seconds when a pod's node dies. That alone is no alert. The node may have been Prometheus' own.
       - alert: KubeWebhookFailing
         expr: |
           sum by (name) (
@@ -320,7 +320,10 @@ groups:
             sum by (name) (
               increase(apiserver_admission_webhook_rejection_count{job="apiserver", error_type="calling_webhook_error"}[1m])
             ) == 0
-            and on () changes(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[15m]) > 0
+            and on () (
+              changes(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[15m]) > 0
+              or time() - last_over_time(process_start_time_seconds{job="prometheus"}[1m]) < 900
+            )
           )
         for: 2m
         labels:
@@ -858,9 +861,10 @@ groups:
             has no targets, Prometheus' log shows why their discovery fails.
 
       # An agent's first page stands for its other pages and for its pods.
+      # A target that went away while Prometheus was down keeps its last value for 5 minutes.
       - alert: TargetDown
         expr: |
-          up == 0
+          up == 0 and last_over_time(up[1m])
           unless on (node)
             last_over_time(kube_node_status_condition{job="kube-state-metrics", condition="Ready", status="true"}[1m]) == 0
           unless on (member_name) label_join(ALERTS{host!=""}, "member_name", "", "host")

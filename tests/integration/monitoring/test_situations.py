@@ -220,6 +220,16 @@ def test_no_alert_follows_the_return_of_a_node(tmp_path: Path) -> None:
     check(tmp_path, scenario(series, ever_fired("20m", "KubeNodeNotReady")))
 
 
+def test_no_alert_follows_the_return_of_prometheus(tmp_path: Path) -> None:
+    """It missed the outage of its node. Series that ended meanwhile have no staleness marker."""
+    series = {
+        'up{job="pods",namespace="shop",pod="replaced"}': "1 0",
+        'process_start_time_seconds{job="prometheus"}': f"{-DAY}x1 _x5 100x99",
+        'apiserver_admission_webhook_rejection_count{name="w",error_type="calling_webhook_error"}': "0x1 _x5 5x99",
+    }
+    check(tmp_path, scenario(LEADER | series, ever_fired("13m")))
+
+
 def test_rebooting_each_member_in_turn_is_not_an_unstable_leader(tmp_path: Path) -> None:
     series = {
         'steersman_raft_leader_changes_total{instance="a"}': "1x9 2x9 3x9 4x9 5x99",
