@@ -8,7 +8,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
 from pathlib import Path
 
@@ -70,7 +70,7 @@ def create_certificates(directory: Path) -> None:
 
 
 @contextmanager
-def member(directory: Path) -> Iterator[Path]:
+def member(directory: Path, prepare: Callable[[], None] | None = None) -> Iterator[Path]:
     """Run a member that treats silent nodes as Kubernetes does here, and yield its kubeconfig."""
     process = MemberProcess(MEMBER, directory)
     process.start(
@@ -79,6 +79,7 @@ def member(directory: Path) -> Iterator[Path]:
         "--node-lease=24h",
         "--default-unreachable-toleration=300",
         f"--autoscaler-sync-period={AUTOSCALER_PERIOD}",
+        prepare=prepare,
     )
     try:
         kubeconfig = write_kubeconfig(directory / "steersman.kubeconfig", f"https://{process.rest}", directory)

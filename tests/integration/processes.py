@@ -9,7 +9,7 @@ import multiprocessing
 import os
 import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from multiprocessing.context import ForkServerProcess
 from pathlib import Path
@@ -22,11 +22,13 @@ _PREPARED = multiprocessing.get_context("forkserver")
 _PREPARED.set_forkserver_preload([__name__, "tests.integration.preloaded"])
 
 
-def _run(argv: list[str], stdout: str, stderr: str, **raft: int) -> None:
+def _run(argv: list[str], stdout: str, stderr: str, prepare: Callable[[], None] | None = None, **raft: int) -> None:
     """Be `steer-control`."""
     from control.main import main
     from control.member import storage
 
+    if prepare is not None:
+        prepare()
     if raft:
         storage.RaftConfig = partial(storage.RaftConfig, **raft)
     for number, path, mode in ((0, os.devnull, "rb"), (1, stdout, "ab"), (2, stderr, "ab")):
@@ -81,10 +83,10 @@ class MemberProcess:
             *more,
         ]
 
-    def start(self, *more: str, **raft: int) -> None:
-        """Start with more flags, and with fields of `RaftConfig` that have no flag."""
+    def start(self, *more: str, prepare: Callable[[], None] | None = None, **raft: int) -> None:
+        """Start with more flags, and with fields of `RaftConfig` that have no flag. The process first calls `prepare`."""
         self._process = _PREPARED.Process(
-            target=_run, args=(self.argv(*more), str(self.log), str(self.log)), kwargs=raft, daemon=True
+            target=_run, args=(self.argv(*more), str(self.log), str(self.log), prepare), kwargs=raft, daemon=True
         )
         self._process.start()
 
