@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 API_OVER_IPV6: Final = "steersman.io/api-over-ipv6"
 DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
 FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
+KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 KUBELET_RULES: Final = "steersman.io/kubelet-rules"
 STRICT_COMPOSE: Final = "steersman.io/strict-compose"
 OPEN_FILES: Final = 1 << 20  # enough for any server, and few enough for programs that allocate memory for each
@@ -125,6 +126,13 @@ DEFAULTS: Final = {
         "true",
         "Nodes start, probe, refuse and confine containers as the kubelet does",
         "a container whose subPathExpr has an empty variable gets its whole volume",
+    ),
+    "kube-scheduler-rules": Default(
+        "0.7.0",
+        KUBE_SCHEDULER_RULES,
+        "true",
+        "A pod runs in the zone that its volume's labels name, and one pod must match all terms of a pod affinity",
+        loss="a pod can be scheduled outside the zone that its volume's labels name",
     ),
     "volume-trash": Default(
         "0.4.0",

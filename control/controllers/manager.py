@@ -19,6 +19,7 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.framework.informers import Informers
 from control.controllers.framework.runtime import ControllerRuntime
 from control.controllers.requests import counted
+from control.scheduler import siblings
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
 from control.views.kinds import Pod
@@ -160,6 +161,7 @@ class ControllerManager:
                 context.cache(CSIStorageCapacity),
                 context.cache(VolumeAttachment),
             ),
+            siblings.cached_lookup(context.cache),
             self._recorder(COMPONENT),
             self._clock,
             self._extender,

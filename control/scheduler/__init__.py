@@ -8,6 +8,6 @@ without I/O, and `service.py` is the loop around it. `explain.py` formats the me
 `preempt.py` chooses the pods to preempt.
 
 Supported: resource requests, host ports, nodeName, nodeSelector, node affinity, taints and tolerations, topology spread
-constraints, pod affinity and anti-affinity, spreading of a controller's pods, priority and preemption. Image locality is
-not considered.
+constraints, pod affinity and anti-affinity, default spreading, volumes, image locality, priority and preemption.
+`tests/differential/scheduling` compares the decisions with kube-scheduler's.
 """

@@ -1,7 +1,7 @@
-"""Chooses a node for each pod. The same nodes and pods always give the same decisions.
+"""Chooses a node for a pod. The same nodes and pods always give the same decisions.
 
-Pods are scheduled in the order given. Each pod is added to the node table before the next is considered, so a batch
-never overcommits a node. Filters run in order, and a rejected node is attributed to the first filter that rejects it.
+The caller adds each pod to the node table before it asks about the next, so a batch never overcommits a node.
+Filters run in order, and a rejected node is attributed to the first filter that rejects it.
 Scores then rank the remaining nodes. A hash of the pod's UID breaks ties, so equal nodes fill evenly without
 randomness.
 
@@ -87,30 +87,29 @@ class FilterCache:
         return refusals
 
 
-def schedule(
-    nodes: NodeTable, pods: Sequence[PodInfo], profile: Profile, filter_cache: FilterCache | None = None
-) -> list[Decision]:
-    """Schedule the pods in order, and add each pod that gets a node to the table `nodes`."""
-    filter_cache = filter_cache or FilterCache()
-    decisions = []
-    for pod in pods:
-        decision = place(nodes, pod, profile, filter_cache)
-        if decision.node:
-            nodes.place(pod, decision.node)
-        decisions.append(decision)
-    return decisions
-
-
 def place(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache) -> Decision:
     """Choose a node for one pod, without changing the node table."""
+    feasible, refused = filtered(nodes, pod, profile, filter_cache)
+    if not np.count_nonzero(feasible):
+        return Decision(pod, nodes=nodes.count, refused=refused)
+    return choose(nodes, pod, profile, feasible)
+
+
+def filtered(
+    nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache
+) -> tuple[Mask, tuple[RefusalCount, ...]]:
+    """Return the feasible nodes. If there is none, also return why."""
     feasible, rejections = passing(nodes, pod, profile, filter_cache)
-    candidates = np.flatnonzero(feasible)
-    if candidates.size == 0:
-        return Decision(pod, nodes=nodes.count, refused=explained(rejections))
+    return feasible, () if np.count_nonzero(feasible) else explained(rejections)
+
+
+def choose(nodes: NodeTable, pod: PodInfo, profile: Profile, feasible: Mask) -> Decision:
+    """Choose the best of the feasible nodes, of which there is at least one."""
+    candidates = feasible.nonzero()[0]
     if candidates.size == 1:
         return Decision(pod, nodes.names[int(candidates[0])], nodes.count)
     total = rate(nodes, pod, profile, feasible)[candidates]
-    best = float(total.max())
+    best = float(total[total.argmax()])  # several times faster than max()
     tied = candidates[total >= best - TIE]
     return Decision(pod, nodes.names[_break_tie(nodes.marks, tied, pod)], nodes.count)
 
@@ -140,7 +139,7 @@ def passing(
         for refusal in refusals:
             feasible &= ~refusal.nodes
             rejections.append((rule, refusal, feasible_before))
-        if not whole and not feasible.any():
+        if not whole and not np.count_nonzero(feasible):
             break
     return feasible, rejections
 

@@ -43,7 +43,7 @@ def nodes_for(
     pods = [replace(pod, uid=f"imagined-{index}") for index, pod in enumerate(pods)]
     assumed = [(replace(pod, uid=f"assumed-{index}"), node) for index, (pod, node) in enumerate(assumed)]
     cache = FilterCache()
-    with _without_pods_of(nodes, lost_node), _placed(nodes, assumed):
+    with _without_pods_of(nodes, lost_node), nodes.assuming(assumed):
         feasible, rejections = passing(nodes, pods[0], profile, cache)
         if not feasible.any():
             return [], explain(Decision(pods[0], nodes=nodes.count, refused=explained(rejections)))
@@ -61,21 +61,10 @@ def nodes_for(
 def _fit_together(nodes: NodeTable, profile: Profile, cache: FilterCache, pods: Sequence[PodInfo], node: str) -> bool:
     with ExitStack() as placements:
         for earlier, pod in pairwise(pods):
-            placements.enter_context(_placed(nodes, [(earlier, node)]))
+            placements.enter_context(nodes.assuming([(earlier, node)]))
             if not passing(nodes, pod, profile, cache)[0][nodes.rows[node]]:
                 return False
     return True
-
-
-@contextmanager
-def _placed(nodes: NodeTable, placements: Sequence[tuple[PodInfo, str]]) -> Iterator[None]:
-    try:
-        for pod, node in placements:
-            nodes.place(pod, node)
-        yield
-    finally:
-        for pod, _ in placements:
-            nodes.remove(pod.uid)
 
 
 @contextmanager

@@ -5,38 +5,41 @@ node is not `alive`, and is never chosen. Label values are encoded as integers, 
 single array comparison. These columns are built on first use, and dropped when nodes change.
 
 A placed pod is either bound or assumed to be bound. `place` replaces the entry with the same UID, so the watch event that
-confirms an assumption changes nothing. The per-node pod counts for a selector are computed once from all pods, and then
-updated incrementally.
+confirms an assumption changes nothing.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections import Counter, OrderedDict
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
+from msgspec.structs import replace
 
+from control.scheduler.counts import Counts, PodCounts
+from control.scheduler.images import NodeImages
 from control.scheduler.pod import PODS, PodInfo, PodSelection, WeightedPodTerm
+from control.scheduler.siblings import SiblingLookup
+from control.scheduler.taints import UNREACHABLE
 from control.scheduler.volumes import VolumeLookup
 from steersman import quantity
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.types.core import Taint
+from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
+from steersman_common.trash import SETTINGS_NAMESPACE
 
 Mask = npt.NDArray[np.bool_]
 Amounts = npt.NDArray[np.int64]
 Scores = npt.NDArray[np.float64]
-Counts = npt.NDArray[np.int32]
 Marks = npt.NDArray[np.uint32]
 
 FIRST_ROWS = 16
-COUNTERS_MAX = 128  # selectors whose counts are kept: 4 bytes per node each
 BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
 HOSTNAME = "kubernetes.io/hostname"
-
-Group = str | PodSelection  # the pods to count: an owner's UID, or a selection
 
 
 class NodeTable:
@@ -52,6 +55,7 @@ class NodeTable:
         self.nonzero_requested: Amounts = np.zeros((2, FIRST_ROWS), np.int64)
         self.alive: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unschedulable: Mask = np.zeros(FIRST_ROWS, np.bool_)
+        self.unreachable: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # a hash of each node's name, to break ties
         self.labels: list[dict[str, str]] = []
         self.taints: list[tuple[Taint, ...]] = []
@@ -60,16 +64,16 @@ class NodeTable:
         self.with_anti_affinity: dict[str, tuple[int, PodInfo]] = {}  # placed pods with required anti-affinity
         self.weighted_terms: dict[WeightedPodTerm, dict[int, int]] = {}  # term -> row -> placed pods with the term
         self.claim_users: dict[str, dict[str, int]] = {}  # claim key -> UID of a placed pod that uses it -> row
+        self.images = NodeImages()
         self.volumes = VolumeLookup()
+        self.siblings = SiblingLookup()
+        self.has_kubernetes_rules = False  # whether the cluster has the default kube-scheduler-rules
         self.generation = 0  # incremented when labels, taints or the set of nodes change, to invalidate caches
-        self._namespace_labels: dict[str, Mapping[str, str]] = {}
+        self._counts = PodCounts(FIRST_ROWS)
         self._pod_counts: list[int] = []
         self._priorities: Counter[int] = Counter()  # the number of placed pods by priority
         self._free_rows: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
-        self._counters: OrderedDict[Group, Counts] = OrderedDict()
-        self._selectors: set[PodSelection] = set()  # the keys of `_counters` that are not owner UIDs
-        self._owned: dict[str, dict[int, int]] = {}  # owner UID -> row -> number of pods
         self._taint_sets: tuple[Counts, list[tuple[Taint, ...]]] | None = None
 
     @property
@@ -105,9 +109,11 @@ class NodeTable:
         for name, index in self.resources.items():
             if name not in node.status.allocatable:
                 self.allocatable[index, row] = 0
+        self.images.replace(row, node.status.images)
         if changed:
             self.alive[row] = True
             self.unschedulable[row] = node.spec.unschedulable
+            self.unreachable[row] = any(taint.key == UNREACHABLE for taint in node.spec.taints)
             self.labels[row] = labels
             self.taints[row] = node.spec.taints
             self._nodes_changed()
@@ -121,6 +127,7 @@ class NodeTable:
         self.allocatable[:, row] = 0
         self.labels[row] = {}
         self.taints[row] = ()
+        self.images.replace(row, ())
         self._nodes_changed()
         self._release(row)
 
@@ -156,8 +163,8 @@ class NodeTable:
         self.alive = np.pad(self.alive, (0, added_rows))
         self.unschedulable = np.pad(self.unschedulable, (0, added_rows))
         self.marks = np.pad(self.marks, (0, added_rows))
-        for group, counter in self._counters.items():
-            self._counters[group] = np.pad(counter, (0, added_rows))
+        self.unreachable = np.pad(self.unreachable, (0, added_rows))
+        self._counts.resize(self.size)
         self._nodes_changed()
 
     def _release(self, row: int) -> None:
@@ -177,22 +184,18 @@ class NodeTable:
 
     # --- namespaces ---
 
-    def label_namespace(self, name: str, labels: Mapping[str, str]) -> None:
-        """Record a namespace's labels, which are empty after its deletion. Invalidate the counts that depend on them."""
-        before = self._namespace_labels.pop(name, {})
-        if labels:
-            self._namespace_labels[name] = labels
-        for group in list(self._selectors):
-            if group.namespace_selector.matches(before) != group.namespace_selector.matches(labels):
-                self._selectors.remove(group)
-                del self._counters[group]
+    def set_namespace(self, namespace: Namespace) -> None:
+        """Record a namespace's labels, and for kube-system, the cluster's settings."""
+        self._counts.label_namespace(namespace.name, namespace.metadata.labels)
+        if namespace.name == SETTINGS_NAMESPACE:
+            self.has_kubernetes_rules = is_on(namespace, KUBE_SCHEDULER_RULES)
+
+    def remove_namespace(self, name: str) -> None:
+        self._counts.label_namespace(name, {})
 
     def selects(self, selection: PodSelection, pod: PodInfo) -> bool:
         """Whether the pod belongs to the selection."""
-        return selection.selector.matches(pod.labels) and (
-            pod.namespace in selection.namespaces
-            or selection.namespace_selector.matches(self._namespace_labels.get(pod.namespace, {}))
-        )
+        return self._counts.selects(selection, pod)
 
     # --- pods ---
 
@@ -243,20 +246,29 @@ class NodeTable:
         self._release(row)
         return True
 
+    def set_start_time(self, uid: str, started: str) -> None:
+        """Record when a placed pod started. This is much cheaper than placing it again."""
+        row, pod = self.pods[uid]
+        self.pods[uid] = (row, replace(pod, started=started))
+
+    @contextmanager
+    def assuming(self, placements: Sequence[tuple[PodInfo, str]]) -> Iterator[None]:
+        """Temporarily add pods, each to its node."""
+        try:
+            for pod, node in placements:
+                self.place(pod, node)
+            yield
+        finally:
+            for pod, _ in placements:
+                self.remove(pod.uid)
+
     def _account(self, row: int, pod: PodInfo, sign: int) -> None:
         for name, amount in pod.requests.items():
             index = self._resource(name)
             self.used[index, row] += sign * amount
         self.nonzero_requested[0, row] += sign * pod.nonzero_cpu
         self.nonzero_requested[1, row] += sign * pod.nonzero_memory
-        if pod.deleting:
-            return  # a terminating pod uses resources, but does not count for spreading
-        _add(self._owned, pod.owner, row, sign)
-        if pod.owner in self._counters:
-            self._counters[pod.owner][row] += sign
-        for group in self._selectors:
-            if self.selects(group, pod):
-                self._counters[group][row] += sign
+        self._counts.add(pod, row, sign)
 
     # --- columns ---
 
@@ -296,25 +308,18 @@ class NodeTable:
             self._taint_sets = (column, members)
         return self._taint_sets
 
-    def counted(self, group: Group) -> Counts:
-        """Return the number of a group's pods on each node, excluding terminating pods."""
-        counter = self._counters.get(group)
-        if counter is not None:
-            self._counters.move_to_end(group)
-            return counter
-        counter = np.zeros(self.size, np.int32)
-        if isinstance(group, str):
-            for row, number in self._owned.get(group, {}).items():
-                counter[row] = number
-        else:
-            self._selectors.add(group)
-            for row, pod in self.pods.values():
-                if not pod.deleting and self.selects(group, pod):
-                    counter[row] += 1
-        if len(self._counters) >= COUNTERS_MAX:
-            self._selectors -= {self._counters.popitem(last=False)[0]}
-        self._counters[group] = counter
-        return counter
+    def active(self, selection: PodSelection) -> Counts:
+        """Return the number of selected pods on each node for spreading, which ignores terminating pods."""
+        return self._counts.of((selection,)).active
+
+    def present(self, *selections: PodSelection) -> Counts:
+        """Return the number of pods on each node that match all selections, for affinity and anti-affinity.
+
+        A terminating pod counts, because it still runs. On an unreachable node it does not count, because it stays until
+        the node returns, and would block replacements for as long.
+        """
+        counter = self._counts.of(selections)
+        return counter.active + counter.terminating * ~self.unreachable
 
     def free(self, resource: str) -> Amounts:
         """Return the unrequested amount of a resource on each node."""

@@ -12,7 +12,7 @@ import msgspec
 from control.views.kinds import Container, Pod
 from steersman.selectors import NOTHING, Selector, from_label_selector
 from steersman.types.core import NodeSelector, PreferredSchedulingTerm, Toleration
-from steersman.types.meta import LabelSelector
+from steersman.types.meta import LabelSelector, OwnerReference
 from steersman_common.podresources import as_integers, reserved_requests
 
 _SCORE_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}  # what a missing request counts as in scores, as in Kubernetes
@@ -77,7 +77,9 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
         preferred_pods: the preferred terms.
         weighted_terms: the terms that score other pods once this pod is placed.
         preempts: whether the pod may preempt pods of lower priority.
-        owner: the UID of the pod's controller, or "". Pods with the same owner are spread.
+        owner: the reference to the pod's controller.
+        started: the time at which its node started the pod, or "".
+        images: the images of all containers, with repetitions.
     """
 
     key: str
@@ -86,8 +88,9 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
     name: str
     revision: int
     labels: Mapping[str, str]
-    owner: str
+    owner: OwnerReference | None
     created: str
+    started: str
     priority: int
     preempts: bool
     scheduler: str
@@ -97,6 +100,7 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
     nonzero_cpu: int
     nonzero_memory: int
     ports: frozenset[HostPort]
+    images: tuple[str, ...]
     node_selector: Mapping[str, str]
     required_nodes: NodeSelector | None
     preferred_nodes: tuple[PreferredSchedulingTerm, ...]
@@ -122,7 +126,6 @@ def pod_info(pod: Pod) -> PodInfo:
     preferred_pods = (*_preferred(pod_affinity, pod.namespace, 1), *_preferred(anti_affinity, pod.namespace, -1))
     requests = pod_requests(pod)
     scored = as_integers(reserved_requests(pod, _SCORE_DEFAULTS))
-    controller = pod.metadata.controller
     sidecars = [container for container in spec.init_containers if container.restart_policy == "Always"]
     signature = msgspec.msgpack.encode(
         (spec.node_name, sorted(spec.node_selector.items()), nodes, spec.tolerations), order="deterministic"
@@ -134,8 +137,9 @@ def pod_info(pod: Pod) -> PodInfo:
         name=pod.name,
         revision=pod.metadata.revision,
         labels=pod.metadata.labels,
-        owner=controller.uid if controller is not None else "",
+        owner=pod.metadata.controller,
         created=pod.metadata.creation_timestamp,
+        started=pod.status.start_time or "",
         priority=spec.priority,
         preempts=spec.preemption_policy != "Never",
         scheduler=spec.scheduler_name,
@@ -145,6 +149,7 @@ def pod_info(pod: Pod) -> PodInfo:
         nonzero_cpu=scored.get("cpu", 0),
         nonzero_memory=scored.get("memory", 0),
         ports=_host_ports((*spec.containers, *sidecars)) or NO_PORTS,
+        images=tuple(container.image for container in (*spec.init_containers, *spec.containers)),
         node_selector=spec.node_selector,
         required_nodes=nodes.required_during_scheduling_ignored_during_execution if nodes is not None else None,
         preferred_nodes=nodes.preferred_during_scheduling_ignored_during_execution if nodes is not None else (),
@@ -198,7 +203,8 @@ def _spreads(pod: Pod, when_unsatisfiable: str) -> tuple[Spread, ...]:
             constraint.topology_key,
             constraint.max_skew,
             constraint.min_domains or 1,
-            PodSelection(_selector(constraint.label_selector), frozenset((pod.namespace,))),
+            # Unlike in an affinity term, an empty selector selects no pods.
+            PodSelection(_selector(constraint.label_selector) or NOTHING, frozenset((pod.namespace,))),
             honors_affinity=constraint.node_affinity_policy == "Honor",
             honors_taints=constraint.node_taints_policy == "Honor",
         )

@@ -7,7 +7,8 @@ nodes together, so it runs the filters only once.
 Terminating pods count as already gone. A pod that has preempted others therefore waits for them instead of preempting
 more, even after a leader change.
 
-The chosen node has the fewest disruption budget violations, and then the least important victims.
+The chosen node has the fewest disruption budget violations, then the least important victims, and then those that
+started last.
 
 Source of the rules: Kubernetes' DefaultPreemption.
 """
@@ -27,6 +28,7 @@ from steersman.types.policy import PodDisruptionBudget
 
 NODES_MAX = 100  # nodes per batch; the next batch is tried only if this one has no solution
 LOWEST = -(2**31)  # the lowest possible priority
+NOT_STARTED = "9999"  # sorts after every start time
 
 BudgetViolations = Callable[[Iterable[PodInfo]], frozenset[str]]
 
@@ -40,15 +42,22 @@ class Preemption:
 
 
 def preempt(
-    nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache, violations_of: BudgetViolations
+    nodes: NodeTable,
+    pod: PodInfo,
+    profile: Profile,
+    filter_cache: FilterCache,
+    violations_of: BudgetViolations,
+    among: Mask | None = None,
 ) -> Preemption | None:
     """Choose a node and victims for an unschedulable pod. The node table is unchanged afterwards.
 
-    `violations_of` returns the UIDs of the given pods whose eviction would violate a disruption budget.
+    `violations_of` returns the UIDs of the given pods whose eviction would violate a disruption budget. `among` limits
+    the choice of nodes.
     """
     if not pod.preempts or nodes.lowest_priority >= pod.priority:
         return None
-    candidates = _lower_priority(nodes, pod, _usable(nodes, pod, profile, filter_cache))
+    usable = _usable(nodes, pod, profile, filter_cache)
+    candidates = _lower_priority(nodes, pod, usable if among is None else usable & among)
     rows = sorted(candidates)
     for first in range(0, len(rows), NODES_MAX):
         batch = {row: candidates[row] for row in rows[first : first + NODES_MAX]}
@@ -56,7 +65,8 @@ def preempt(
             row: violations_of(other for other in others if not other.deleting) for row, others in batch.items()
         }
         victims = _victims(nodes, pod, profile, batch, violating)
-        for row in sorted(victims, key=lambda row: _cost(victims[row], violating[row])):
+        youngest_first = sorted(victims, key=lambda row: _first_start(victims[row]), reverse=True)
+        for row in sorted(youngest_first, key=lambda row: _cost(victims[row], violating[row])):
             # Topology rules also depend on other nodes, so check again with those nodes' pods in place.
             confirmed = _victims(nodes, pod, profile, {row: candidates[row]}, violating)
             if row in confirmed:
@@ -130,9 +140,14 @@ def _reprieve_order(pods: Iterable[PodInfo], violating_budgets: frozenset[str]) 
     return sorted(active, key=lambda pod: (pod.uid not in violating_budgets, *_importance(pod)))
 
 
-def _importance(pod: PodInfo) -> tuple[int, str, str]:
-    """Return a sort key that puts the most important pod first: by priority, then by age."""
-    return -pod.priority, pod.created, pod.key
+def _importance(pod: PodInfo) -> tuple[int, str, str, str]:
+    """Return a sort key that puts the most important pod first: by priority, then by start time, then by age."""
+    return -pod.priority, pod.started or NOT_STARTED, pod.created, pod.key
+
+
+def _first_start(victims: Sequence[PodInfo]) -> str:
+    """Return the start time of the most important victim."""
+    return (min(victims, key=_importance).started if victims else "") or NOT_STARTED
 
 
 def _cost(victims: Sequence[PodInfo], violating_budgets: frozenset[str]) -> tuple[int, int, int, int]:
@@ -154,23 +169,6 @@ def _without(nodes: NodeTable, pods: Mapping[int, Sequence[PodInfo]]) -> Iterato
         for row, others in pods.items():
             for other in others:
                 nodes.place(other, nodes.names[row])
-
-
-@contextmanager
-def with_nominated(nodes: NodeTable, nominations: Mapping[str, tuple[PodInfo, str]], pod: PodInfo) -> Iterator[None]:
-    """Count the nominated pods (by uid) as placed while a pod of equal or lower priority is considered."""
-    reserved = [
-        (other, node)
-        for other, node in nominations.values()
-        if other.uid != pod.uid and other.priority >= pod.priority and node in nodes.rows
-    ]
-    for other, node in reserved:
-        nodes.place(other, node)
-    try:
-        yield
-    finally:
-        for other, _ in reserved:
-            nodes.remove(other.uid)
 
 
 def violating_budgets(

@@ -20,16 +20,18 @@ from typing import Any
 from msgspec.structs import replace
 from prometheus_client import Counter, Gauge, Histogram
 
-from control.scheduler.decide import Decision, FilterCache, Profile, RefusalCount, schedule
+from control.scheduler.decide import Decision, FilterCache, Profile, RefusalCount, passing
 from control.scheduler.explain import NO_NODES, explain
 from control.scheduler.extender import Extender, Opinions
-from control.scheduler.filters import volume_binding
+from control.scheduler.filters import node_volume_limits, volume_binding
 from control.scheduler.nodes import NodeTable
+from control.scheduler.nominations import Nomination, place_or_preempt
 from control.scheduler.offers import Offers
 from control.scheduler.plugin import ClusterEvent
 from control.scheduler.pod import PodInfo, pod_info, pod_requests
-from control.scheduler.preempt import Preemption, preempt, violating_budgets, with_nominated
+from control.scheduler.preempt import Preemption, violating_budgets
 from control.scheduler.queue import QueuedPod, SchedulingQueue
+from control.scheduler.siblings import SiblingLookup
 from control.scheduler.volumes import VolumeLookup
 from control.views.kinds import Pod
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
@@ -112,6 +114,7 @@ class Scheduler:
         namespaces: Cache[Namespace],
         budgets: Cache[PodDisruptionBudget],
         volumes: VolumeCaches,
+        siblings: SiblingLookup,
         recorder: Recorder,
         clock: Clock,
         extender: Extender | None = None,
@@ -120,6 +123,7 @@ class Scheduler:
         self._profile = Profile() if self._opinions is None else self._opinions.extended(Profile())
         self.nodes = NodeTable()
         self.nodes.volumes = volumes.lookup()
+        self.nodes.siblings = siblings
         self._volumes = volumes
         self._client = client.acting_as(NAME)
         self._pod_cache = pods
@@ -131,7 +135,7 @@ class Scheduler:
         self.queue = SchedulingQueue(clock, self._profile.filters)
         self._filter_cache = FilterCache()
         # By UID: pods that wait for their victims to terminate, each with its nominated node.
-        self._nominated: dict[str, tuple[PodInfo, str]] = {}
+        self._nominated: dict[str, Nomination] = {}
         # By UID: pods that wait for volumes. Some already have a reservation in the node table.
         self._awaiting_volumes: dict[str, PodInfo] = {}
         self._wake = asyncio.Event()
@@ -162,19 +166,26 @@ class Scheduler:
         if new is None:
             assert old is not None
             self.nodes.remove_node(old.name)
+            self._requeue(ClusterEvent.POD_REMOVED)  # its pods no longer count for affinity and spreading
             return
         change = _node_event(old, new)
         if change:
             self.nodes.set_node(new)
             self._requeue(change)
+        elif old is not None and old.status.images != new.status.images:
+            self.nodes.set_node(new)
 
     def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
         if new is None:
             assert old is not None
-            self.nodes.label_namespace(old.name, {})
-        elif old is None or old.metadata.labels != new.metadata.labels:
-            self.nodes.label_namespace(new.name, new.metadata.labels)
+            self.nodes.remove_namespace(old.name)
+            return
+        had_rules = self.nodes.has_kubernetes_rules
+        self.nodes.set_namespace(new)
+        if old is None or old.metadata.labels != new.metadata.labels:
             self._requeue(ClusterEvent.NAMESPACE_LABELS)
+        if self.nodes.has_kubernetes_rules != had_rules:
+            self._requeue(ClusterEvent.SETTINGS)
 
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         if old is not None and new is not None and old.uid != new.uid:  # a new list shows a replacement as one change
@@ -206,6 +217,8 @@ class Scheduler:
         node, known = new.spec.node_name, self.nodes.pods.get(new.uid)
         if known is not None and old is not None:
             row, counted = known
+            if new.status.start_time and new.status.start_time != counted.started:
+                self.nodes.set_start_time(new.uid, new.status.start_time)
             if old.spec.node_name and not _affects_scheduling(old, new) and counted.requests == pod_requests(new):
                 return  # requests change with the status while a pod is resized
             assumed_there = not old.spec.node_name and self.nodes.names[row] == node
@@ -308,19 +321,33 @@ class Scheduler:
     def _schedule(self, pod: PodInfo) -> tuple[Decision, Preemption | None]:
         """Find a node for a pod, by preemption if necessary, and reserve it."""
         profile, filter_cache = self._profile, self._filter_cache
-        self._nominated.pop(pod.uid, None)
+        _, nominated_node = self._nominated.pop(pod.uid, (pod, ""))
+        reservation = None
         if self._awaiting_volumes.pop(pod.uid, None) is not None:
+            reservation = self.nodes.pods.get(pod.uid)
             self.nodes.remove(pod.uid)  # release the reservation that it held during provisioning
-        with with_nominated(self.nodes, self._nominated, pod):
-            (decision,) = schedule(self.nodes, (pod,), profile, filter_cache)
-            if decision.node:
-                return decision, None
-            preemption = preempt(self.nodes, pod, profile, filter_cache, self._violating_budgets)
+        decision, preemption = place_or_preempt(
+            self.nodes, pod, profile, filter_cache, self._nominated.values(), self._violating_budgets, nominated_node
+        )
+        if not decision.node and reservation is not None and self._fits_but_for_volume_limit(pod, reservation[0]):
+            decision, preemption = Decision(pod, self.nodes.names[reservation[0]], self.nodes.count), None
+        if decision.node:
+            self.nodes.place(pod, decision.node)
         if preemption is not None:
             self._nominated[pod.uid] = (pod, preemption.node)
             for victim in preemption.victims:  # mark them as terminating before the watch reports it
                 self.nodes.place(replace(victim, deleting=True, revision=0), preemption.node)
         return decision, preemption
+
+    def _fits_but_for_volume_limit(self, pod: PodInfo, row: int) -> bool:
+        """Whether a pod can keep the node for which its volumes were bound.
+
+        A static volume counts towards its driver's limit only once it is bound. As in Kubernetes, that does not reverse
+        the decision.
+        """
+        others = tuple(rule for rule in self._profile.filters if rule is not node_volume_limits.FILTER)
+        feasible, _ = passing(self.nodes, pod, Profile(filters=others), self._filter_cache)
+        return bool(feasible[row])
 
     def _violating_budgets(self, pods: Iterable[PodInfo]) -> frozenset[str]:
         return violating_budgets(pods, self._budget_cache.list)

@@ -145,6 +145,13 @@ _ALL = (
         budget_min=4,
         whole_core=True,
     ),
+    Suite(
+        "scheduler",
+        "The same generated situations on kube-scheduler and on a member",
+        (f"{_DIFFERENTIAL}.scheduling",),
+        needs=("root", "kube-apiserver"),
+        budget_min=1,
+    ),
     Suite("nginx", "Envoy compared with nginx", ("python -m tests.nginx.compare",), budget_min=0.25),
     Suite("docker", "Image builds with docker", (_IMAGES,), {"BUILDER": "docker"}, budget_min=0.25),
     Suite(
@@ -271,6 +278,12 @@ _SOAK = (
         (f"{_DIFFERENTIAL}.nodes --pods 200 --seed {SEED}",),
         needs=("root", "kubelet", "containerd2"),
         whole_core=True,
+    ),
+    Suite(
+        "long-scheduler",
+        "More generated situations on kube-scheduler and on a member",
+        (f"{_DIFFERENTIAL}.scheduling --situations 400 --seed {SEED}",),
+        needs=("root", "kube-apiserver"),
     ),
     Suite(
         "etcd-model",

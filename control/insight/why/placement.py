@@ -14,25 +14,25 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from control.insight.why import claims, devices, graph, mentions, spelling
+from control.insight.why import claims, devices, graph, mentions, spelling, topology
 from control.insight.why.explanation import Explanation, Field, Grade, context, listed, several, waiting, wrong
 from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
 from control.insight.why.view import View
 from control.scheduler.decide import FilterCache, Profile, RefusalCount, explained, passing, place, rate
 from control.scheduler.explain import explain
-from control.scheduler.filters.inter_pod_affinity import AFFINITY
 from control.scheduler.filters.node_ports import clash
 from control.scheduler.filters.taint_toleration import untolerated
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.pod import PodInfo, pod_info
+from control.scheduler.siblings import SiblingLookup
 from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
 from control.views.kinds import Pod
 from steersman import quantity, types
 from steersman.answers import Detail, Finding
 from steersman.document import Document
-from steersman.types import Namespace, Node
+from steersman.types import Namespace, Node, Service
 from steersman.types.storage import (
     CSIDriver,
     CSINode,
@@ -46,6 +46,7 @@ from steersman_common.images.platforms import Platform
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()
+TIE: Final = 0.5  # scores are in the hundreds
 # How an answer describes a win in each score plug-in.
 SCORES: Final = {
     "TaintToleration": "other nodes have PreferNoSchedule taints",
@@ -54,6 +55,7 @@ SCORES: Final = {
     "InterPodAffinity": "it best matched the pod's preferred pod affinity and anti-affinity",
     "NodeResourcesFit": "it had the most free CPU and memory",
     "NodeResourcesBalancedAllocation": "its CPU and memory requests were the most balanced",
+    "ImageLocality": "it already had the pod's images",
 }
 # The fields of a pod that each filter reads.
 FIELDS: Final = {
@@ -116,6 +118,11 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
     names = [claim.name for claim in info.claims] if refused.plugin == "VolumeBinding" else []
     if (unbound := claims.of_pod(view, pod.namespace, names)) and unbound.cause:
         return replace(unbound.behind(STATE, *findings), grade=Grade.WRONG)
+    opponents = topology.terminating_opponents(nodes, info) if refused.plugin == "InterPodAffinity" else []
+    if opponents and place(node_table(view, {other.uid for other in opponents}), info, PROFILE, FilterCache()).node:
+        is_stuck = any(nodes.unreachable[nodes.pods[other.uid][0]] for other in opponents)
+        grade = wrong if is_stuck else waiting
+        return grade("", *topology.awaited_termination(opponents)).behind(STATE, *findings)
     cause, remedy = _explain_refusal(view, nodes, info, refused, eligible, workload)
     details: tuple[Detail, ...] = ()
     tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in info.claims])
@@ -210,15 +217,9 @@ def _explain_refusal(
             text = "run one pod for each claim, as a StatefulSet does, or use a ReadWriteMany claim"
             return f"its claim {listed(names, conjunction='or')} is {mode}", Fix(text, workload)
         case "InterPodAffinity" | "PodTopologySpread":
-            for term in pod.affinity if refused.plugin == "InterPodAffinity" else pod.spreads:
-                if not (nodes.codes(term.topology_key)[0] >= 0).any():
-                    cause = f"no node has the label {term.topology_key}, which is its topologyKey"
-                    return cause, Fix("label the nodes, or correct topologyKey", workload)
-            rule = {AFFINITY: "affinity"}.get(refused.reason, "anti-affinity")
-            rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
-            cause = f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})"
-            text = "start the pods that the rule needs" if rule == "affinity" else "add nodes, run fewer replicas"
-            return cause, Fix(f"{text}, or make the rule preferred instead of required", workload)
+            return topology.unmet_rule(nodes, pod, refused, noun, workload)
+        case "VolumeZone":
+            return topology.wrong_zone(nodes, pod, eligible, noun)
     return refused.reason, Fix("relax that requirement, or add a node that meets it", workload)
 
 
@@ -353,9 +354,14 @@ def _reason(view: View, pod: Pod, node: str) -> str:
     others = [other for other in np.flatnonzero(feasible) if other != row]
     if not others:
         return f"it was the only feasible node ({'; '.join(rejections)})" if rejections else "it was the only node"
+    unbound = view.get(Pod, pod.namespace, pod.name)
+    if unbound is not None and unbound.status.nominated_node_name == node:
+        return "the pod was nominated for it when it preempted other pods"
     total = rate(nodes, info, PROFILE, feasible)
     runner_up = max(others, key=lambda other: float(total[other]))
-    if total[row] - total[runner_up] < 0.5:  # a tie, because scores are in the hundreds
+    if total[runner_up] - total[row] > TIE:
+        return ""  # the decision depended on objects that are hidden, or on a policy
+    if total[row] - total[runner_up] < TIE:
         return f"it had the same score as {listed(nodes.names[other] for other in others)}"
     margins = {}
     for score in PROFILE.scores:
@@ -378,10 +384,12 @@ def node_table(view: View, without: Collection[str] = ()) -> NodeTable:
         lambda: view.list(CSIStorageCapacity),
         lambda: view.list(VolumeAttachment),
     )
+    nodes.siblings = SiblingLookup(lambda pod: view.list(Service, pod.namespace), view.get)
+    nodes.has_kubernetes_rules = not view.may_list(Namespace, "")  # if its settings are hidden, assume a new cluster
     for node in view.list(Node):
         nodes.set_node(node)
     for namespace in view.list(Namespace):
-        nodes.label_namespace(namespace.name, namespace.metadata.labels)
+        nodes.set_namespace(namespace)
     for pod in view.list(Pod):
         if pod.spec.node_name and not pod.finished and pod.uid not in without:
             nodes.place(pod_info(pod), pod.spec.node_name)

@@ -14,6 +14,7 @@ from control.scheduler.filters import (
     taint_toleration,
     volume_binding,
     volume_restrictions,
+    volume_zone,
 )
 from control.scheduler.plugin import Filter
 
@@ -25,6 +26,7 @@ DEFAULT: tuple[Filter, ...] = (
     node_affinity.FILTER,
     volume_restrictions.FILTER,
     node_volume_limits.FILTER,
+    volume_zone.FILTER,
     node_ports.FILTER,
     node_resources_fit.FILTER,
     pod_topology_spread.FILTER,

@@ -57,7 +57,7 @@ def _check_constraint(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: 
     missing = Refusal(MISSING, column < 0)
     if not values or not admitted.any():
         return (missing,)
-    counts = nodes.counted(spread.pods)
+    counts = nodes.active(spread.pods)
     per_domain = np.bincount(column[admitted], weights=counts[admitted], minlength=len(values))
     exists = np.bincount(column[admitted], minlength=len(values)) > 0
     minimum = float(per_domain[exists].min()) if int(exists.sum()) >= spread.min_domains else 0.0

@@ -5,6 +5,7 @@ from __future__ import annotations
 from control.scheduler.plugin import Score
 from control.scheduler.scores import (
     balanced_allocation,
+    image_locality,
     inter_pod_affinity,
     least_allocated,
     node_affinity,
@@ -19,4 +20,5 @@ DEFAULT: tuple[Score, ...] = (
     inter_pod_affinity.SCORE,
     least_allocated.SCORE,
     balanced_allocation.SCORE,
+    image_locality.SCORE,
 )

@@ -10,10 +10,14 @@ from control.scheduler.pod import PodInfo
 from control.scheduler.scores.least_allocated import fractions
 
 
-def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - required by Score
-    used = fractions(pod, nodes)
-    deviation: Scores = np.abs(used[0] - used[1]) / 2.0  # the standard deviation of two numbers
-    return MAX_NODE_SCORE * (1.0 - deviation)
+def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:  # noqa: ARG001 - required by Score
+    """Score by the real requests, without defaults. A pod that has none cannot change the balance."""
+    cpu, memory = pod.requests.get("cpu", 0), pod.requests.get("memory", 0)
+    if not cpu and not memory:
+        return 0.0
+    used = fractions(nodes.used[:2], cpu, memory, nodes)
+    deviation: Scores = np.abs(used[0] - used[1])  # twice the standard deviation of two numbers
+    return MAX_NODE_SCORE - deviation * (MAX_NODE_SCORE / 2)
 
 
 SCORE = Score("NodeResourcesBalancedAllocation", rate, weight=1.0)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from control.scheduler.nodes import Counts, Mask, NodeTable, Scores
+from control.scheduler.counts import Counts
+from control.scheduler.nodes import Mask, NodeTable, Scores
 from control.scheduler.plugin import MAX_NODE_SCORE, Score
 from control.scheduler.pod import PodInfo, PodTerm
 
@@ -18,7 +19,7 @@ def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
         return 0.0
     total = np.zeros(nodes.size, np.float64)
     for weight, term in pod.preferred_pods:
-        total += weight * _by_domain(term, nodes, nodes.counted(term.pods))
+        total += weight * _by_domain(term, nodes, nodes.present(term.pods))
     for (weight, term), by_row in nodes.weighted_terms.items():
         if nodes.selects(term.pods, pod):
             counts = np.zeros(nodes.size, np.int32)

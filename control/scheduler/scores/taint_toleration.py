@@ -13,10 +13,10 @@ from steersman.types.core import Taint
 
 def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
     column, sets = nodes.taint_sets()
-    penalty = np.array([_count_untolerated(pod, taints) for taints in sets], np.float64)
-    if not penalty.any():
+    penalties = [_count_untolerated(pod, taints) for taints in sets]
+    if not any(penalties):
         return MAX_NODE_SCORE
-    return normalize_reversed(penalty[column], among)
+    return normalize_reversed(np.array(penalties, np.float64)[column], among)
 
 
 def _count_untolerated(pod: PodInfo, taints: tuple[Taint, ...]) -> int:

@@ -18,6 +18,7 @@ from steersman_common.localvolumes import SELECTED_NODE
 from tests.differential.engine.client import Cluster
 from tests.differential.engine.documents import Json
 from tests.differential.scheduling.objects import (
+    DRIVER,
     NAMESPACES,
     OWNER_UID,
     claims_of,
@@ -198,7 +199,9 @@ class Game:
         for name in unbound.intersection(claims_of(pod)):
             claim = self._cluster.get(f"/api/v1/namespaces/default/persistentvolumeclaims/{name}").body
             if node := claim["metadata"].get("annotations", {}).get(SELECTED_NODE):
-                return Placement(node)  # no driver provisions the volume, so the pod may never be bound
+                # No driver runs, so a pod whose volume needs one is never bound.
+                is_provisioned = any(other.get("provisioner") == DRIVER for other in self._situation.others)
+                return Placement(node) if is_provisioned else None
         if self._is_binding(unbound.intersection(claims_of(pod))):
             return None
         refusal = _condition(pod, "PodScheduled", "False")

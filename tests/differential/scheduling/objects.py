@@ -6,6 +6,7 @@ from tests.differential.engine.documents import Json
 
 ZONE = "topology.kubernetes.io/zone"
 HOSTNAME = "kubernetes.io/hostname"
+DRIVER = "disk.example.test"
 PRIORITIES = {"low": -5, "middle": 10, "high": 100}
 NAMESPACES = ("default", "other")
 OWNER_UID = "$OWNER"  # stands for the UID that each cluster gives the situation's ReplicaSet

@@ -97,7 +97,8 @@ class Situation(random.Random):
         if change == "delete pods":
             self.changes = [Step("delete", pod) for pod in self.placed]
         elif change == "finish pods":
-            self.changes = [Step("patch status", pod, {"status": {"phase": "Succeeded"}}) for pod in self.placed]
+            finished = {"status": {"phase": "Succeeded", "conditions": None}}
+            self.changes = [Step("patch status", pod, finished) for pod in self.placed]
         elif change == "relabel pods":
             self.changes = [Step("patch", pod, {"metadata": {"labels": {"app": "c"}}}) for pod in self.placed]
         elif change == "open node":

@@ -5,14 +5,13 @@ from __future__ import annotations
 from copy import deepcopy
 
 from tests.differential.engine.documents import Json
-from tests.differential.scheduling.objects import HOSTNAME, OWNER_UID, PRIORITIES, ZONE, manifest, name_of
+from tests.differential.scheduling.objects import DRIVER, HOSTNAME, OWNER_UID, PRIORITIES, ZONE, manifest, name_of
 from tests.differential.scheduling.situations import APPS, Situation
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 WEIGHTS = (1, 50, 100)
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-DRIVER = "disk.example.test"
 GPU = "example.test/gpu"
 QUEUE_SHARE = 0.3  # of the situations have several pending pods
 QUEUE_CHANGES_MAX = 3  # each change for several waiting pods must outlast kube-scheduler's back-off

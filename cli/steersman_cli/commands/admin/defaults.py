@@ -23,6 +23,7 @@ from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
 from steersman_common.podsources import ALLOWED_SOURCES
 from steersman_common.shell import shell_command
+from steersman_common.volumezones import VOLUME_TOPOLOGY_LABELS
 
 
 async def _forecast_trash(client: AsyncClient) -> list[str]:
@@ -219,6 +220,23 @@ async def _forecast_kubelet_rules(client: AsyncClient) -> list[str]:
     return [*effects, _kubeletrules.UNSEEN]
 
 
+async def _forecast_scheduler_rules(client: AsyncClient) -> list[str]:
+    effects = []
+    for volume in await client.list(PersistentVolume):
+        labels = [f"{key}={value}" for key, value in volume.metadata.labels.items() if key in VOLUME_TOPOLOGY_LABELS]
+        if labels:
+            effects.append(f"pv/{volume.name} would keep its new pods on nodes with {' and '.join(labels)}")
+    for pod in await client.list(Pod):
+        rules = pod.spec.affinity.pod_affinity if pod.spec.affinity else None
+        terms = (rules or {}).get("requiredDuringSchedulingIgnoredDuringExecution") or ()
+        if len(terms) > 1 and not pod.finished:
+            effects.append(
+                f"pod/{pod.name} -n {pod.namespace} would stay, but its replacement would wait unless one pod matches "
+                f"all {len(terms)} terms of its pod affinity"
+            )
+    return effects
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -234,6 +252,7 @@ FORECASTS: Final = {
     "strict-compose": _forecast_compose,
     "strict-mesh-fails-closed": _forecast_strict_mesh,
     "kubelet-rules": _forecast_kubelet_rules,
+    "kube-scheduler-rules": _forecast_scheduler_rules,
     "volume-trash": _forecast_trash,
 }
 

@@ -1,14 +1,16 @@
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
 
+from control.scheduler.decide import Decision, FilterCache, Profile, place
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
+from control.scheduler.siblings import SiblingLookup
 from control.views.kinds import Pod
-from steersman.types import Node
+from steersman.types import Node, Service
 from tests.support.objects import stored_pod
 
 
@@ -30,6 +32,24 @@ def make_pod(name: str = "p", cpu: str = "", memory: str = "", owner: str = "", 
         spec["owner"] = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": owner}
     container = {"resources": {"requests": requests}, "ports": spec.pop("ports", [])}
     return pod_info(Pod.from_dict(stored_pod(name, container=container, **spec)))
+
+
+def schedule(
+    nodes: NodeTable, pods: Sequence[PodInfo], profile: Profile, filter_cache: FilterCache | None = None
+) -> list[Decision]:
+    """Schedule the pods in order, and add each pod that gets a node to the table."""
+    filter_cache = filter_cache or FilterCache()
+    decisions = []
+    for one in pods:
+        decision = place(nodes, one, profile, filter_cache)
+        if decision.node:
+            nodes.place(one, decision.node)
+        decisions.append(decision)
+    return decisions
+
+
+def service_of(selector: dict[str, str]) -> SiblingLookup:
+    return SiblingLookup(lambda _pod: [Service.from_dict({"spec": {"selector": selector}})])
 
 
 @pytest.fixture

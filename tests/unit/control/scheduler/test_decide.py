@@ -7,19 +7,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.scheduler.decide import FilterCache, Profile, place, schedule
+from control.scheduler.decide import FilterCache, Profile, place
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import pod_info, pod_requests
 from control.scheduler.scores import inter_pod_affinity
 from control.views.kinds import Pod
-from steersman.types import Node
+from steersman.types import Namespace, Node
+from tests.unit.control.scheduler.conftest import schedule, service_of
 
 ZONE = "topology.kubernetes.io/zone"
 
 
-def test_pods_of_an_owner_spread_over_nodes_and_zones(table: Any, node: Any, pod: Any) -> None:
+def test_pods_of_a_service_spread_over_nodes_and_zones(table: Any, node: Any, pod: Any) -> None:
     nodes = table(*(node(f"n{i}", labels={ZONE: f"z{i % 3}"}) for i in range(6)))
-    decided = schedule(nodes, [pod(f"p{i}", owner="rs") for i in range(6)], Profile())
+    nodes.siblings = service_of({"app": "web"})
+    decided = schedule(nodes, [pod(f"p{i}", labels={"app": "web"}) for i in range(6)], Profile())
     assert Counter(one.node for one in decided) == {f"n{i}": 1 for i in range(6)}
     first_three = [nodes.labels[nodes.rows[one.node]][ZONE] for one in decided[:3]]
     assert sorted(first_three) == ["z0", "z1", "z2"]
@@ -176,9 +178,9 @@ def test_a_namespace_selector_follows_the_labels_of_namespaces(table, node, pod)
         "namespaceSelector": {"matchLabels": {"loud": "yes"}},
     }
     shy = pod(affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
-    nodes.label_namespace("shop", {"loud": "yes"})
+    nodes.set_namespace(Namespace.from_dict({"metadata": {"name": "shop", "labels": {"loud": "yes"}}}))
     assert not schedule(nodes, [shy], Profile())[0].node
-    nodes.label_namespace("shop", {"loud": "no"})
+    nodes.set_namespace(Namespace.from_dict({"metadata": {"name": "shop", "labels": {"loud": "no"}}}))
     assert schedule(nodes, [shy], Profile())[0].node == "a"
 
 

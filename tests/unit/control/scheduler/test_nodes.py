@@ -43,14 +43,14 @@ def test_a_row_is_used_again_only_when_its_node_and_pods_are_gone(table: Any, no
 def test_counts_stay_current_and_survive_growth(table: Any, node: Any, pod: Any) -> None:
     nodes = table(*(node(f"n{i}") for i in range(10)))
     group = PodSelection(parse("app=web"), frozenset({"default"}))
-    assert nodes.counted(group).sum() == 0
+    assert nodes.active(group).sum() == 0
     for number in range(30):
         nodes.set_node(node(f"m{number}"))
         nodes.place(pod(f"p{number}", labels={"app": "web"}), f"m{number}")
-    assert nodes.counted(group).sum() == 30
-    assert nodes.counted(group).shape == nodes.alive.shape
+    assert nodes.active(group).sum() == 30
+    assert nodes.active(group).shape == nodes.alive.shape
     nodes.remove("uid-p7")
-    assert nodes.counted(group)[nodes.rows["m7"]] == 0
+    assert nodes.active(group)[nodes.rows["m7"]] == 0
 
 
 def test_status_reports_keep_static_verdicts(table: Any, node: Any) -> None:

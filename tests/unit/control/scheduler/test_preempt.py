@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
-from control.scheduler.decide import FilterCache, Profile, place
+from control.scheduler.decide import FilterCache, Profile
 from control.scheduler.nodes import NodeTable
+from control.scheduler.nominations import place_or_preempt
 from control.scheduler.pod import PodInfo
-from control.scheduler.preempt import preempt, violating_budgets, with_nominated
+from control.scheduler.preempt import preempt, violating_budgets
 from steersman.types.policy import PodDisruptionBudget
 
 ZONE = "topology.kubernetes.io/zone"
@@ -99,13 +100,11 @@ def test_who_is_in_the_way_only_while_other_nodes_are_empty_stays(table: Any, no
 
 def test_a_place_is_kept_from_those_who_matter_less(full: NodeTable, pod: Any) -> None:
     full.remove("uid-a1")
-    places = {"uid-high": (pod("high", cpu="2", priority=10), "a")}
+    nominations = [(pod("high", cpu="2", priority=10), "a")]
     for priority, node in ((1, ""), (10, ""), (11, "a")):
         other = pod("other", cpu="1", priority=priority)
-        with with_nominated(full, places, other):
-            assert place(full, other, Profile(), FilterCache()).node == node
-    with with_nominated(full, places, places["uid-high"][0]):
-        assert place(full, places["uid-high"][0], Profile(), FilterCache()).node == "a"
+        decision, _ = place_or_preempt(full, other, Profile(), FilterCache(), nominations, nobody)
+        assert decision.node == node
     assert "uid-high" not in full.pods
 
 

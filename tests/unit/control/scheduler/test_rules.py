@@ -207,21 +207,22 @@ def test_a_reused_row_has_nothing_of_its_earlier_node(table):
 
 def test_a_grown_table_keeps_each_nodes_state(table):
     nodes = table(node("a", unschedulable=True))
-    nodes.place(pod(cpu="1", memory="1Ki", owner="rs"), "a")
-    mark, _ = nodes.marks[0], nodes.counted("rs")
+    nodes.place(pod(cpu="1", memory="1Ki", labels=WEB), "a")
+    web = PodSelection(parse("app=web"), frozenset(["default"]))
+    mark, _ = nodes.marks[0], nodes.active(web)
     for number in range(node_table.FIRST_ROWS):
         nodes.set_node(node(f"n{number}"))
-    columns = (nodes.free("cpu"), *nodes.nonzero_requested, nodes.unschedulable, nodes.marks, nodes.counted("rs"))
+    columns = (nodes.free("cpu"), *nodes.nonzero_requested, nodes.unschedulable, nodes.marks, nodes.present(web))
     assert [column[0] for column in columns] == [3000, 1000, 1024, True, mark, 1]
     assert {len(column) for column in columns} == {nodes.size}
 
 
 def test_counts_are_right_after_their_cache_has_dropped_them(table, monkeypatch):
-    monkeypatch.setattr(node_table, "COUNTERS_MAX", 1)
+    monkeypatch.setattr("control.scheduler.counts.COUNTERS_MAX", 1)
     nodes, web = table(node("a")), PodSelection(parse("app=web"), frozenset(["default"]))
-    for number, group in enumerate((web, "rs", web, web), 1):
-        nodes.place(pod(f"p{number}", labels=WEB, owner="rs"), "a")
-        assert nodes.counted(group)[0] == number
+    for number, group in enumerate((web, PodSelection(parse("app"), web.namespaces), web, web), 1):
+        nodes.place(pod(f"p{number}", labels=WEB), "a")
+        assert nodes.active(group)[0] == number
 
 
 def test_the_lowest_priority_follows_the_placed_pods(table):

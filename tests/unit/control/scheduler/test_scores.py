@@ -9,14 +9,17 @@ from control.scheduler.extender import Opinion, Opinions
 from control.scheduler.plugin import Score
 from control.scheduler.scores import (
     balanced_allocation,
+    image_locality,
     inter_pod_affinity,
     least_allocated,
     node_affinity,
     pod_topology_spread,
     taint_toleration,
 )
+from steersman.types.core import ContainerImage
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod as pod
+from tests.unit.control.scheduler.conftest import service_of
 
 ZONE = "topology.kubernetes.io/zone"
 WEB = {"app": "web"}
@@ -37,6 +40,23 @@ def test_the_resource_scores_count_the_placed_pods_and_the_new_one(table):
     new = pod(cpu="1", memory="1Gi")  # a: 1/4 and 1/8; b: 3/4 and 1/4
     assert scores(least_allocated, new, nodes) == [81.25, 50, 0, 0]
     assert scores(balanced_allocation, new, nodes) == [93.75, 75, 100, 100]
+
+
+def test_the_balance_ignores_the_defaults_for_missing_requests(table):
+    nodes = table(node("a", cpu="1", memory="1Gi"))
+    nodes.place(pod("best-effort"), "a")
+    assert scores(balanced_allocation, pod(cpu="500m"), nodes) == [75]
+    assert scores(balanced_allocation, pod(), nodes) == [0]
+
+
+def test_an_image_counts_by_its_size_and_the_share_of_nodes_that_have_it(table):
+    nodes = table(node("a"), node("b"), node("c"), node("d"))
+    for row in (0, 1):
+        nodes.images.replace(row, [ContainerImage(("i:latest",), 1000 * 2**20)])
+    half = 100 * (500 - 23) / (1000 - 23)
+    assert scores(image_locality, pod(), nodes) == [half, half, 0, 0]
+    nodes.remove_node("b")
+    assert scores(image_locality, pod(), nodes) == [100 * (1000 / 3 - 23) / (1000 - 23), 0, 0]
 
 
 def test_a_pod_without_requests_is_scored_with_kubernetes_defaults(table):
@@ -72,7 +92,7 @@ def test_each_untolerated_soft_taint_lowers_the_score(table):
 
 @pytest.fixture
 def zoned(table):
-    """Two web pods on a1, one on b, and one on a node without a zone. A terminating pod counts nowhere."""
+    """Two web pods on a1, one on b, and one on a node without a zone. A terminating one is on c."""
     zones = {"a1": "a", "a2": "a", "b": "b", "c": "c"}
     nodes = table(*(node(name, labels={ZONE: zone}) for name, zone in zones.items()), node("none"))
     for number, name in enumerate(("a1", "a1", "b", "none")):
@@ -81,10 +101,16 @@ def zoned(table):
     return nodes
 
 
-def test_an_owners_pods_are_spread_by_node_and_zone_with_logarithmic_weights(zoned):
-    by_node, by_zone = math.log(5 + 2), math.log(3 + 2)
-    penalties = [2 * by_node + 2 * by_zone, 2 * by_zone, by_node + by_zone, 0, by_node]
-    assert scores(pod_topology_spread, pod(owner="rs"), zoned) == [100 - 100 * p / penalties[0] for p in penalties]
+def normalized(penalties):
+    rounded = [round(penalty) for penalty in penalties]
+    return [100 * (max(rounded) + min(rounded) - penalty) / max(rounded) for penalty in rounded]
+
+
+def test_siblings_are_spread_by_node_and_zone_with_logarithmic_weights(zoned):
+    zoned.siblings = service_of(WEB)
+    by_node, by_zone = math.log(5 + 2), math.log(4 + 2)  # the node without a zone counts as a fourth zone
+    penalties = [2 * by_node + 2 * by_zone + 6, 2 * by_zone + 6, by_node + by_zone + 6, 6, by_node + 2]
+    assert scores(pod_topology_spread, pod(labels=WEB), zoned) == normalized(penalties)
     assert scores(pod_topology_spread, pod(), zoned) == [100] * 5
 
 
@@ -94,7 +120,7 @@ def spread(*keys, skew=1, app="web"):
 
 
 def test_a_soft_constraint_scores_by_the_pods_in_each_domain(zoned):
-    assert scores(pod_topology_spread, spread(ZONE), zoned) == [0, 0, 50, 100, 0]
+    assert scores(pod_topology_spread, spread(ZONE), zoned) == [0, 0, 100 / 3, 100, 0]  # penalties 3, 3, 2 and 0
     assert scores(pod_topology_spread, spread(ZONE, app="db"), zoned) == [100, 100, 100, 100, 0]
     assert scores(pod_topology_spread, spread("rack"), zoned) == [0] * 5
 
@@ -102,7 +128,7 @@ def test_a_soft_constraint_scores_by_the_pods_in_each_domain(zoned):
 def test_soft_constraints_add_up_and_a_larger_skew_flattens_them(zoned):
     by_node, by_zone = math.log(3 + 2), math.log(2 + 2)  # the feasible nodes have two zones
     penalties = [2 * by_node + 2 * by_zone + 4, 2 * by_zone + 4, by_node + by_zone + 4]
-    expected = [100 * (max(penalties) + min(penalties) - penalty) / max(penalties) for penalty in penalties]
+    expected = normalized(penalties)
     assert scores(pod_topology_spread, spread(ZONE, "kubernetes.io/hostname", skew=3), zoned, "c") == [*expected, 0]
 
 
@@ -117,7 +143,13 @@ def test_pod_affinity_weighs_each_matching_pod_of_a_domain(zoned):
         "podAffinity": {PREFERRED: likes},
         "podAntiAffinity": {PREFERRED: [{"weight": 4, "podAffinityTerm": term("db")}]},
     }
-    assert scores(inter_pod_affinity, pod(affinity=affinity), zoned) == [100, 100, 75, 0, 50]  # 4, 4, 2, -4 and 0
+    assert scores(inter_pod_affinity, pod(affinity=affinity), zoned) == [
+        100,
+        100,
+        200 / 3,
+        0,
+        100 / 3,
+    ]  # 4, 4, 2, -2, 0
     assert scores(inter_pod_affinity, pod(affinity=affinity), zoned, "c") == [100, 100, 50, 0]
 
 

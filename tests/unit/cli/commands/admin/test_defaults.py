@@ -13,6 +13,7 @@ from steersman_cli.doctor import cluster as doctor
 from steersman_common import trash
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from tests.support.clusters import add_k3s_objects, bootstrapped
+from tests.support.objects import pod
 
 
 @pytest.fixture(autouse=True)
@@ -119,3 +120,17 @@ async def test_the_forecast_names_strict_services_and_the_nodes_where_they_would
         )
     (row,) = (row for row in (await review(client))["defaults"] if row["name"] == "strict-mesh-fails-closed")
     assert [effect.split()[0] for effect in row["forecast"]] == ["service/strict", "node/pi"]
+
+
+async def test_the_scheduler_rules_forecast_names_labelled_volumes_and_pods_with_several_affinity_terms():
+    client = await bootstrapped({})
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1"}, "csi": {"driver": "d", "volumeHandle": "h"}}
+    for name, labels in (("zoned", {"topology.kubernetes.io/zone": "x"}), ("plain", {})):
+        metadata = {"name": name, "labels": labels}
+        await client.create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+    for name, apps in (("one-term", "a"), ("two-terms", "ab")):
+        terms = [{"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": app}}} for app in apps]
+        affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+        await client.create(pod(name, affinity=affinity))
+    (row,) = [row for row in (await review(client))["defaults"] if row["name"] == "kube-scheduler-rules"]
+    assert [effect.split()[0] for effect in row["forecast"]] == ["pv/zoned", "pod/two-terms"]

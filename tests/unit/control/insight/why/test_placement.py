@@ -176,3 +176,85 @@ def test_a_recreated_pod_is_not_explained_by_its_predecessor() -> None:
     assert "the scheduler chose node-2" in answer
     assert "alice created Pod web" in answer
     assert "bob" not in answer
+
+
+def _new_cluster() -> Scene:
+    world = Scene()
+    metadata = {"name": "kube-system", "annotations": {"steersman.io/kube-scheduler-rules": "true"}}
+    world.put({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    return world
+
+
+def _required(kind: str, *apps: str) -> dict[str, Any]:
+    terms = [{"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": app}}} for app in apps]
+    return {kind: {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+
+
+def test_anti_affinity_names_the_terminating_pod_that_it_waits_for() -> None:
+    world = Scene()
+    world.put(node())
+    for name in ("db", "unrelated"):
+        world.put(pod(name, ready=True, labels={"app": name}, metadata={"deletionTimestamp": "2030-01-01T00:00:00Z"}))
+    world.put(pod(on="", affinity=_required("podAntiAffinity", "db")))
+    assert (
+        "anti-affinity keeps it waiting until the terminating pod default/db is gone" in world.why("Pod", "web").answer
+    )
+
+
+def test_affinity_terms_that_different_pods_match_are_explained() -> None:
+    world = _new_cluster()
+    world.put(node())
+    for name in ("db", "cache"):
+        world.put(pod(name, ready=True, labels={"app": name}))
+    world.put(pod(on="", affinity=_required("podAffinity", "db", "cache")))
+    assert world.why("Pod", "web").cause.startswith("no single pod matches all 2 terms of its pod affinity")
+
+
+def test_the_zone_label_of_a_volume_is_named() -> None:
+    world = _new_cluster()
+    world.put(node(labels={"topology.kubernetes.io/zone": "east"}))
+    world.put("""
+        apiVersion: v1
+        kind: PersistentVolume
+        metadata: {name: v, labels: {topology.kubernetes.io/zone: west}}
+        spec: {claimRef: {namespace: default, name: data, uid: claim}}
+        ---
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: data, uid: claim}
+        spec: {volumeName: v}
+        status: {phase: Bound}
+    """)
+    world.put(pod(on="", volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]))
+    answer = world.why("Pod", "web")
+    assert answer.cause == "its volume v has the label topology.kubernetes.io/zone=west, which no node matches"
+    assert "steer label pv v topology.kubernetes.io/zone-" in answer.remedy
+
+
+def _reason_for_small_node(world: Scene, **fields: Any) -> str:
+    """Explain why the pod was bound to node-1 although node-2 is larger."""
+    world.put(node("node-2", cpu="8", memory="16Gi"))
+    created = world.put(pod(on="", **fields))
+    world.put(pod(on="node-1", ready=True, **fields), "scheduler", created)
+    return texts(world.why("Pod", "web"))
+
+
+def test_a_node_can_win_by_having_the_image() -> None:
+    world, small = Scene(), node("node-1")
+    small["status"]["images"] = [{"names": ["nginx:1.27"], "sizeBytes": 2**30}]
+    world.put(small)
+    assert "it already had the pod's images" in _reason_for_small_node(world)
+
+
+def test_a_node_can_win_by_having_fewer_pods_of_the_service() -> None:
+    world = Scene()
+    world.put(node("node-1"))
+    world.put("{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}}}")
+    world.put(pod("first", on="node-2", ready=True, labels={"app": "web"}))
+    assert "it had the fewest matching pods" in _reason_for_small_node(world, labels={"app": "web"})
+
+
+def test_a_node_can_win_by_nomination() -> None:
+    world = Scene()
+    world.put(node("node-1"))
+    assert "the pod was nominated for it" in _reason_for_small_node(world, status={"nominatedNodeName": "node-1"})
