@@ -31,7 +31,6 @@ TEST_ALERT: Final = "SteersmanTest"
 OUTAGES: Final = "KubeNodeNotReady|SteersmanMemberDown|SteersmanNoLeader|SteersmanPrometheusDown"
 PREFIX: Final = "steersman-"  # of the receivers that this module adds
 NOBODY: Final = f"{PREFIX}nobody"
-EVERYBODY: Final = f"{PREFIX}receivers"
 HEARTBEAT: Final = f"{PREFIX}heartbeat"
 
 Config = dict[str, Any]
@@ -116,17 +115,18 @@ def _base(notifications: Notifications) -> Config:
         raise NotificationError("give either receivers' URLs or an Alertmanager configuration, not both")
     if notifications.own_config:
         return _parse_own(notifications.own_config)
-    receiver: Config = {"name": EVERYBODY}
-    for url in dict.fromkeys(notifications.urls):
+    # Each URL has its own receiver and route. In a shared one, a server that hangs would hold back the others' messages.
+    named = []
+    for number, url in enumerate(dict.fromkeys(notifications.urls), 1):
         integration = receivers.parse(url)
-        receiver.setdefault(integration.key, []).append(integration.config)
-    return {"route": _route(), "receivers": [receiver]}
+        named.append({"name": f"{PREFIX}{number}", integration.key: [integration.config]})
+    return {"route": _route([str(receiver["name"]) for receiver in named]), "receivers": named}
 
 
-def _route() -> Config:
+def _route(names: list[str]) -> Config:
     standby = ['namespace="steersman-monitoring"', 'object=~"(pod|deployment)/standby(-.*)?"']
     return {
-        "receiver": EVERYBODY,
+        "receiver": NOBODY,
         "group_by": ["alertname", "namespace"],
         "group_wait": "10s",
         "group_interval": "1m",
@@ -135,14 +135,18 @@ def _route() -> Config:
             {"matchers": ['severity=~"info|none"'], "receiver": NOBODY},
             # The standby waits while the only other node is drained.
             {"matchers": [*standby, 'alertname=~"KubePodPending|KubeDeployment.*"'], "receiver": NOBODY},
-            # Each host has its own message. The rules give one alert for it, so there is nothing to wait for.
-            {
-                "matchers": [f'alertname=~"{OUTAGES}"'],
-                "group_by": ["alertname", "object"],
-                "group_wait": "1s",
-                "group_interval": "30s",
-            },
+            *({"receiver": name, "continue": True, "routes": [_outage_route()]} for name in names),
         ],
+    }
+
+
+def _outage_route() -> Config:
+    """Each host has its own message. The rules give one alert for it, so there is nothing to wait for."""
+    return {
+        "matchers": [f'alertname=~"{OUTAGES}"'],
+        "group_by": ["alertname", "object"],
+        "group_wait": "1s",
+        "group_interval": "30s",
     }
 
 

@@ -21,7 +21,7 @@ POLL_S: Final = 0.5
 RETRY_S: Final = 8.0  # how long Alertmanager may retry a failed delivery
 ANSWER_S: Final = 40.0  # longer than Alertmanager waits for a receiver
 PAST: Final = "2000-01-01T00:00:00Z"
-NO_ATTEMPT: Final = "Alertmanager logged no delivery. A silence or an inhibition rule may match the test alert"
+NO_ANSWER: Final = f"no answer in {ANSWER_S:.0f} seconds. The server hangs, or a silence matches the test alert"
 STARTTLS_HINT: Final = "To send without TLS, add &starttls=false to the URL"
 
 ReadLog = Callable[[], Awaitable[list[str]]]
@@ -56,7 +56,7 @@ async def send(port: int, read_log: ReadLog, notifications: Notifications, sende
         await asyncio.to_thread(_post, port, {**alert, "endsAt": PAST})
     deliveries = []
     for destination in destinations:
-        error = secrecy.redact(results.get(destination.test_receiver, NO_ATTEMPT), notifications)
+        error = secrecy.redact(results.get(destination.test_receiver, NO_ANSWER), notifications)
         if "does not advertise the STARTTLS" in error and notifications.urls:
             error += f". {STARTTLS_HINT}"
         deliveries.append(Delivery(destination.title, error))

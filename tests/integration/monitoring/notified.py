@@ -6,9 +6,10 @@ import asyncio
 import email
 import email.policy
 import json
+import re
 import socket
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from email.message import Message
@@ -19,14 +20,9 @@ from aiohttp import ClientError, ClientSession, web
 
 from monitoring.alertmanager import configuration, testalert
 from monitoring.alertmanager.configuration import Notifications
+from tests.support.patience import PATIENCE_S
 
-PATIENCE_S = 120
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
-        while not condition():
-            await asyncio.sleep(0.05)
+JSON = {"Content-Type": "application/json"}
 
 
 @dataclass
@@ -39,6 +35,13 @@ class Inbox:
     posts: dict[str, list[Any]] = field(default_factory=lambda: defaultdict(list))
     mails: list[Message] = field(default_factory=list)
     commands: list[str] = field(default_factory=list)
+    connections: list[asyncio.StreamWriter] = field(default_factory=list)
+
+    def hang_up(self) -> None:
+        """Close the mail server's connections. Alertmanager does not exit while it waits for one."""
+        self.greeting = b""
+        for connection in self.connections:
+            connection.close()
 
     def mail_url(self, login: str = "", host: str = "127.0.0.1") -> str:
         return f"smtp://{login}{host}:{self.mail_port}?from=steer@example.com&to=ops+night@example.com&starttls=false"
@@ -51,6 +54,7 @@ class Inbox:
 
     async def serve_mail(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         replies = {"EHLO": b"250-hello\r\n250 AUTH PLAIN", "AUTH": b"235 welcome", "QUIT": b"221 bye"}
+        self.connections.append(writer)
         writer.write(self.greeting)
         with suppress(ConnectionError):
             while self.greeting and (command := (await reader.readline()).decode().strip()):
@@ -100,16 +104,12 @@ class Alertmanager:
         return [delivery.error for delivery in await testalert.send(self.port, read_log, self.notifications, "here")]
 
 
-JSON = {"Content-Type": "application/json"}
-
-
 @asynccontextmanager
 async def alertmanager(directory: Path, notifications: Notifications) -> AsyncIterator[Alertmanager]:
     """Run Alertmanager with an installation's flags. It waits a second where it would wait 10 or 30."""
     text = configuration.render(notifications).replace("group_wait: 10s", "group_wait: 1s")
-    (directory / "alertmanager.yml").write_text(
-        text.replace("1s\n    group_interval: 30s", "1s\n    group_interval: 1s")
-    )
+    text = re.sub(r"(group_wait: 1s\n +group_interval:) 30s", r"\1 1s", text)
+    (directory / "alertmanager.yml").write_text(text)
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     log = directory / "log"

@@ -6,7 +6,8 @@ import pytest
 
 from monitoring.alertmanager import testalert
 from monitoring.alertmanager.configuration import Notifications
-from tests.integration.monitoring.notified import alertmanager, inbox, until
+from tests.integration.monitoring.notified import alertmanager, inbox
+from tests.support.patience import until
 
 COMMAND = "steer why node/node-1"
 ENDED = {"startsAt": "2000-01-01T00:00:00Z", "endsAt": "2000-01-01T00:01:00Z"}
@@ -141,3 +142,14 @@ async def test_each_receiver_of_an_own_configuration_is_tested_and_none_gets_wat
             await until(lambda: len(got.posts["/hook"]) >= 2)
     assert (team, "no_service" in database, "T0KEN" in database) == ("", True, False)
     assert seen(got.posts["/hook"]) == [("firing", "cluster"), ("firing", "node/node-1")]
+
+
+async def test_a_mail_server_that_hangs_does_not_hold_back_other_receivers(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((got.mail_url(), f"{got.url}/hook"))) as server:
+        got.greeting = b"220"  # the line never ends
+        await server.post(alert())
+        await until(lambda: got.posts["/hook"])
+        await server.post(alert() | ENDED)
+        await until(lambda: len(got.posts["/hook"]) == 2)
+        got.hang_up()
+    assert seen(got.posts["/hook"]) == [("firing", "node/node-1"), ("resolved", "node/node-1")]

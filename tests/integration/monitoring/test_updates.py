@@ -77,6 +77,7 @@ async def test_credentials_are_only_in_secrets(cluster):
     assert [secret for secret in ("hunter2", "T0KEN", "UUID") if secret in text] == []
 
 
+@pytest.mark.slow
 async def test_without_receivers_no_alertmanager_is_left(cluster):
     await install(cluster, NOTIFIED)
     await install(cluster, Settings())
@@ -97,6 +98,7 @@ async def test_a_users_section_alerting_outlives_every_change_of_the_receivers(c
     assert (await installation.status(cluster.async_client)).receivers == ("your Alertmanager at 127.0.0.1:9093",)
 
 
+@pytest.mark.slow
 async def test_other_edits_that_are_overwritten_get_a_warning(cluster):
     await install(cluster, Settings())
     edit_config(cluster, lambda text: f"{text}{OWN_ALERTING}remote_write: [{{url: 'http://store.test'}}]\n")
@@ -108,6 +110,7 @@ async def test_other_edits_that_are_overwritten_get_a_warning(cluster):
     assert "args" in deployment
 
 
+@pytest.mark.slow
 async def test_the_standby_waits_for_its_drained_node_instead_of_joining_prometheus(cluster):
     await install(cluster, NOTIFIED)
     prometheus, standby, _ = (await installation.status(cluster.async_client)).parts
@@ -125,6 +128,7 @@ async def test_the_standby_waits_for_its_drained_node_instead_of_joining_prometh
     assert status.warnings == ()
 
 
+@pytest.mark.slow
 async def test_one_node_gets_no_standby_and_a_warning():
     with simulated_cluster(nodes=1) as cluster:
         await install(cluster, NOTIFIED)
@@ -135,6 +139,7 @@ async def test_one_node_gets_no_standby_and_a_warning():
 
 
 @pytest.mark.parametrize(("host", "other"), [("node-1", "node-2"), ("node-2", "node-1")])
+@pytest.mark.slow
 async def test_the_standby_avoids_the_host_of_an_external_prometheus(cluster, host, other):
     settings = Settings(prometheus_url=f"http://u:p@{host}:9091", notifications=NOTIFIED.notifications, grafana=False)
     await install(cluster, settings)
@@ -144,6 +149,7 @@ async def test_the_standby_avoids_the_host_of_an_external_prometheus(cluster, ho
     assert status.autoscaler.url == f"http://{host}:9091"
 
 
+@pytest.mark.slow
 async def test_the_url_of_an_installation_without_a_record_is_kept(cluster):
     url = "https://me:pa%24s%2F@metrics.test/prometheus"
     await install(cluster, Settings(prometheus_url=url))
@@ -151,6 +157,7 @@ async def test_the_url_of_an_installation_without_a_record_is_kept(cluster):
     assert (await installation.installed_settings(cluster.async_client))["prometheus_url"] == url
 
 
+@pytest.mark.slow
 async def test_a_configuration_that_names_files_is_refused(cluster):
     config = "{route: {receiver: a}, receivers: [{name: a, slack_configs: [{api_url_file: /url}]}], templates: [/t]}"
     with pytest.raises(NotificationError, match="api_url_file, templates"):
@@ -172,6 +179,7 @@ async def test_uninstall_keeps_the_data_and_the_password_for_the_next_installati
     assert (await installation.status(cluster.async_client)).password == before.password
 
 
+@pytest.mark.slow
 async def test_delete_data_removes_the_namespace(cluster):
     await install(cluster, NOTIFIED)
     await uninstall(cluster, delete_data=True)
@@ -179,6 +187,7 @@ async def test_delete_data_removes_the_namespace(cluster):
     assert (await uninstall(cluster, delete_data=True)).lines() == ["Monitoring is not installed."]
 
 
+@pytest.mark.slow
 async def test_delete_data_leaves_what_a_user_added(cluster):
     await install(cluster, Settings())
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "standby"}, "stringData": {"a": "b"}}
@@ -189,6 +198,7 @@ async def test_delete_data_leaves_what_a_user_added(cluster):
     assert (names(cluster, "secrets"), names(cluster, "persistentvolumeclaims")) == ({"standby"}, set())
 
 
+@pytest.mark.slow
 async def test_uninstall_names_the_autoscalers_that_lose_their_metric(cluster):
     await install(cluster, Settings())
     metric = {
@@ -209,6 +219,7 @@ async def test_uninstall_names_the_autoscalers_that_lose_their_metric(cluster):
     assert (await uninstall(cluster)).warnings[0].endswith(": default/custom")
 
 
+@pytest.mark.slow
 async def test_deleting_the_namespace_disconnects_the_autoscaler(cluster):
     await install(cluster, Settings())
     assert prometheusconnection.NAME in names(cluster, "secrets", "kube-system")
@@ -217,6 +228,7 @@ async def test_deleting_the_namespace_disconnects_the_autoscaler(cluster):
     assert prometheusconnection.NAME not in names(cluster, "secrets", "kube-system")
 
 
+@pytest.mark.slow
 async def test_a_connection_that_a_user_changed_is_neither_reset_nor_deleted(cluster):
     await install(cluster, Settings())
     patch = {"data": {"url": base64.b64encode(b"http://mine.test:9090").decode()}}
