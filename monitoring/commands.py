@@ -183,7 +183,9 @@ async def _verify(session: Session, client: AsyncClient, settings: Settings, cur
 @format_option
 @click.pass_obj
 def status(session: Session, output: str) -> None:
-    """Print Grafana's address and password, the autoscaler's connection, the receivers, and what is not ready.
+    """Print Grafana's address and password, and what is not ready.
+
+    It also shows whether the autoscaler reaches Prometheus, and lists the receivers without their credentials.
 
     \b
     Examples:
