@@ -75,11 +75,33 @@ def _copy_in_place(source: Path, target: Path) -> None:
     if not source.is_file():
         target.write_bytes(b"")
         return
+    _copy_permissions(source, target)
+    if target.read_bytes() != (content := source.read_bytes()):
+        target.write_bytes(content)
+
+
+def copy_out(directory: Path, relative: str, target: Path) -> None:
+    """Replace `target` with a copy of a file or directory of the current version. A missing one gives an empty directory."""
+    if target.is_dir():
+        shutil.rmtree(target)
+    target.unlink(missing_ok=True)
+    source = directory / DATA / relative
+    if not source.exists():
+        make_directory(target, target.parent)
+        return
+    for path in (source, *source.rglob("*")):
+        copy = target / path.relative_to(source)
+        if path.is_dir():
+            copy.mkdir()
+        else:
+            shutil.copyfile(path, copy)
+        _copy_permissions(path, copy)
+
+
+def _copy_permissions(source: Path, target: Path) -> None:
     status = source.stat()
     os.chown(target, status.st_uid, status.st_gid)
     target.chmod(stat.S_IMODE(status.st_mode))
-    if target.read_bytes() != (content := source.read_bytes()):
-        target.write_bytes(content)
 
 
 def _mode(file: File, group: int | None) -> int:

@@ -23,7 +23,7 @@ def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     """Give a volume's directory its file system, mode and group. Idempotent. Raises OSError."""
     if (path / DATA).is_symlink() and volume.empty_dir is None:
         return  # containers may use it, and would not see a new file system
-    in_memory = _in_memory(volume)
+    in_memory = _in_memory(volume, kubelet_rules=sources.kubelet_rules)
     if in_memory and not path.is_mount():
         _mount_tmpfs(path, tmpfs_size(pod, volume, sources), may_swap=not sources.kubelet_rules)
     # Some programs require that /tmp is sticky. Others, such as sshd, refuse files in a directory that all can write.
@@ -35,10 +35,14 @@ def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     path.chmod(mode)
 
 
-def _in_memory(volume: Volume) -> bool:
+def _in_memory(volume: Volume, *, kubelet_rules: bool) -> bool:
+    """Without `kubelet_rules`, only secrets need a tmpfs: before Linux 6.3, a pod with a user namespace cannot have one."""
     if volume.empty_dir is not None:
         return volume.empty_dir.medium == "Memory"
-    return volume.secret is not None or volume.projected is not None or volume.downward_api is not None
+    if kubelet_rules:
+        return volume.secret is not None or volume.projected is not None or volume.downward_api is not None
+    parts = (volume.projected or {}).get("sources") or ()
+    return volume.secret is not None or any("secret" in part or "serviceAccountToken" in part for part in parts)
 
 
 def tmpfs_size(pod: Pod, volume: Volume, sources: Sources) -> int:

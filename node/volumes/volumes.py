@@ -11,7 +11,6 @@ Everything here blocks on disks, and a hostPath may hang forever, so call it in 
 from __future__ import annotations
 
 import os
-import posixpath
 import shutil
 import threading
 from collections import defaultdict
@@ -23,7 +22,7 @@ from node.host import mounts as kernel
 from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Device, Mount
 from node.volumes import claims, handmade, hostpath, kubeletpaths, mountpoints, poddirectories
-from node.volumes.atomicwriter import DATA, write_payload
+from node.volumes.atomicwriter import DATA, copy_out, write_payload
 from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits, make_directory
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
@@ -36,6 +35,7 @@ from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.volumemounts import ResolvedMount, setup_failure
 
 VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes and its subPath mounts
+IN_MEMORY = "_memory"  # in PARTS: a tmpfs for the subPaths of volumes that must not reach the disk
 # Beside the pods' directories:
 CLAIM_PARTS = "claimparts"  # subPath mounts of claims
 PROVISIONED_RECORDS = "claimvolumes"  # notes of provisioned volumes (`provisioned`)
@@ -246,13 +246,7 @@ class Volumes:
         `name` identifies the mount. Raises VolumeError.
         """
         top = self.path(pod, volume).resolve()
-        # The volume's root also has mount points, which are not among its files.
-        in_payload = (
-            _has_payload(volume)
-            and not posixpath.normpath(relative).startswith("..")
-            and posixpath.normpath(relative) != "."
-        )
-        path = (top / DATA / relative if in_payload else top / relative).resolve()
+        path = (top / relative).resolve()
         if not path.is_relative_to(top):
             raise VolumeError(volume.name, f"subPath {relative!r} resolves to a path outside volume {volume.name!r}")
         if volume.image is not None and not path.exists():
@@ -262,6 +256,8 @@ class Volumes:
                 return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
             if volume.empty_dir is not None:
                 return bind_mount(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
+            if _has_payload(volume) and path != top and not relative.startswith(".."):
+                return self._copy_sub_path(pod, top, relative, name)
             if not path.exists():
                 os.close(opened(top, path.relative_to(top).parts))
         except OSError as error:
@@ -269,6 +265,19 @@ class Volumes:
                 volume.name, f"subPath {relative!r} of volume {volume.name!r} cannot be mounted: {error}"
             ) from error
         return path
+
+    def _copy_sub_path(self, pod: Pod, top: Path, relative: str, name: str) -> Path:
+        """Give a container its own copy of a part of a volume, because an update deletes the volume's files."""
+        directory = self._root / pod.uid / PARTS
+        with self._pod_locks[pod.uid]:
+            in_memory = top.is_mount()
+            if in_memory:
+                directory /= IN_MEMORY
+            directory.mkdir(parents=True, exist_ok=True)
+            if in_memory and not directory.is_mount():
+                kernel.mount_tmpfs(directory, "mode=0755")
+            copy_out(top, relative, directory / name)
+        return directory / name
 
     def pods(self) -> set[str]:
         """Return the UIDs of the pods that plug-ins have records of."""

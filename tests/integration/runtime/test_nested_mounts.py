@@ -57,3 +57,14 @@ async def test_a_nested_mount_outlives_updates_and_hides_nothing_from_other_cont
         volumes.refresh(pod, surroundings(text))
         assert await read(bench, main, "/app/app.conf", "/app/conf.d/a", path) == text * 2 + "inner"
         assert await read(bench, other, "/app/app.conf", "/app/conf.d/a", "/app/key") == text * 3
+
+
+@pytest.mark.parametrize(("sub_path", "path"), [("key", "/app"), ("conf.d", "/app/a")])
+async def test_a_sub_path_keeps_its_files_when_the_volume_is_updated_during_the_start(bench, tmp_path, sub_path, path):
+    containers = [{"name": "main", "volumeMounts": [OUTER | {"subPath": sub_path}]}]
+    pod = Pod.from_dict(stored_pod("web", containers=containers, volumes=VOLUMES))
+    volumes = Volumes(tmp_path)
+    volumes.set_up(pod, surroundings("one"))
+    mounts = volumes.mounts(pod, resolve_mounts(pod, pod.spec.containers[0], {}))
+    volumes.refresh(pod, surroundings("two"))
+    assert await read(bench, await bench.run("sleep", "1000", mounts=tuple(mounts)), path) == "one"

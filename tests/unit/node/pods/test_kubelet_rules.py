@@ -10,6 +10,7 @@ import pytest
 
 from node.runtime.oci import spec as oci
 from node.runtime.oci.users import User
+from steersman.types import Secret
 from steersman_common.newdefaults import KUBELET_RULES
 
 pytestmark = pytest.mark.usefixtures("fake_mounts")
@@ -184,6 +185,15 @@ async def test_downward_api_files_are_in_memory_and_quoted_as_in_go(
     source = {"downwardAPI": {"items": [{"path": "./a//b", "fieldRef": {"fieldPath": "metadata.annotations"}}]}}
     document = with_volume(pod, source, metadata={"annotations": {"key": 'é\t\x1b\u00a0"'}})
     directory = Path(mounts_of(await start(node, document, rules=rules))["/data"]["source"])
-    assert directory in fake_mounts.points
+    assert (directory in fake_mounts.points) == rules
     assert directory.stat().st_mode & 0o7777 == mode
     assert (directory / "a/b").read_text() == r'key="é\t\x1b\u00a0\""'
+
+
+async def test_a_sub_path_of_a_secret_stays_in_memory(node: Any, pod: Any, fake_mounts: Any) -> None:
+    node.add(Secret.from_dict({"metadata": {"name": "login", "namespace": "default"}, "data": {"key": "eA=="}}))
+    container = {"volumeMounts": [{"name": "v", "mountPath": "/key", "subPath": "key"}]}
+    document = with_volume(pod, {"secret": {"secretName": "login", "defaultMode": 0o400}}, container=container)
+    file = Path(mounts_of(await start(node, document))["/key"]["source"])
+    assert (file.read_text(), file.stat().st_mode & 0o777) == ("x", 0o400)
+    assert file.parent in fake_mounts.points
