@@ -141,7 +141,7 @@ class RunningInstance:
         pod, local = self._pod, self._local
         await pod.turns.wait_for(self._is_stopping)
         if self._prober is not None:
-            await self._prober.stopping()
+            self._prober.stopping()
         if pod.stopping:
             # After a network partition, a node learns of a pod's deletion and of its replacement at the same time.
             # It must route clients to the replacement before it stops the pod.

@@ -149,13 +149,15 @@ class Prober:
             return True
         return False
 
-    async def stopping(self) -> None:
-        """Cancel all but the readiness probe, which keeps traffic away from a stopping container that would refuse it."""
-        await self._end([task for kind, task in self._tasks if kind != READINESS])
+    def stopping(self) -> None:
+        """Cancel all but the readiness probe, which keeps traffic away from a stopping container that would refuse it.
+
+        This does not wait, because releasing a probe's process can take seconds.
+        """
+        for kind, task in self._tasks:
+            if kind != READINESS:
+                task.cancel()
 
     async def close(self) -> None:
         """Stop probing."""
-        await self._end([task for _, task in self._tasks])
-
-    async def _end(self, tasks: list[asyncio.Task[None]]) -> None:
-        await asyncio.gather(*map(cancel_and_wait, tasks))
+        await asyncio.gather(*(cancel_and_wait(task) for _, task in self._tasks))

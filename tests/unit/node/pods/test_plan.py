@@ -169,6 +169,15 @@ async def test_a_probe_passes_although_its_child_keeps_the_output_open(node: Any
     assert worker.status()["containerStatuses"][0]["ready"]
 
 
+async def test_a_stop_does_not_wait_for_a_probes_process(node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(FakeProcess, "wait", lambda _: node.time.sleep(99))
+    monkeypatch.setattr(FakeProcess, "__aexit__", lambda *_: node.time.sleep(5))
+    worker = await node.start(make_pod(containers=[container("main", **probe("liveness", timeoutSeconds=99))]))
+    worker.stop(30)
+    await node.time.advance(1)
+    assert signalled(node) == ["main"]
+
+
 async def test_a_sidecar_that_never_passed_its_startup_probe_gets_its_signal(node: Any) -> None:
     """kubernetes/kubernetes#125880"""
     fail_probes(node)
