@@ -23,7 +23,7 @@ from prometheus_client import Counter, Gauge, Histogram
 from control.scheduler.decide import Decision, FilterCache, Profile, RefusalCount, passing
 from control.scheduler.explain import NO_NODES, explain
 from control.scheduler.extender import Extender, Opinions
-from control.scheduler.filters import node_volume_limits, volume_binding
+from control.scheduler.filters import node_volume_limits, volume_binding, volume_zone
 from control.scheduler.nodes import NodeTable
 from control.scheduler.nominations import Nomination, place_or_preempt
 from control.scheduler.offers import Offers
@@ -329,7 +329,7 @@ class Scheduler:
         decision, preemption = place_or_preempt(
             self.nodes, pod, profile, filter_cache, self._nominated.values(), self._violating_budgets, nominated_node
         )
-        if not decision.node and reservation is not None and self._fits_but_for_volume_limit(pod, reservation[0]):
+        if not decision.node and reservation is not None and self._can_keep_reservation(pod, reservation[0]):
             decision, preemption = Decision(pod, self.nodes.names[reservation[0]], self.nodes.count), None
         if decision.node:
             self.nodes.place(pod, decision.node)
@@ -339,13 +339,15 @@ class Scheduler:
                 self.nodes.place(replace(victim, deleting=True, revision=0), preemption.node)
         return decision, preemption
 
-    def _fits_but_for_volume_limit(self, pod: PodInfo, row: int) -> bool:
+    def _can_keep_reservation(self, pod: PodInfo, row: int) -> bool:
         """Whether a pod can keep the node for which its volumes were bound.
 
-        A static volume counts towards its driver's limit only once it is bound. As in Kubernetes, that does not reverse
-        the decision.
+        A static volume's zone labels and its driver's limit apply only once it is bound. They must not leave the pod
+        without a node, because Kubernetes would have bound the pod together with the volume.
         """
-        others = tuple(rule for rule in self._profile.filters if rule is not node_volume_limits.FILTER)
+        others = tuple(
+            rule for rule in self._profile.filters if rule not in (node_volume_limits.FILTER, volume_zone.FILTER)
+        )
         feasible, _ = passing(self.nodes, pod, Profile(filters=others), self._filter_cache)
         return bool(feasible[row])
 

@@ -10,7 +10,7 @@ from tests.check.parts import ROOT
 from tests.differential.scheduling import accepted
 from tests.differential.scheduling.differences import Difference, Outcome
 from tests.differential.scheduling.game import Placement, State
-from tests.differential.scheduling.objects import manifest
+from tests.differential.scheduling.objects import ZONE, manifest
 from tests.differential.scheduling.situations import Step
 from tests.differential.scheduling.themes import THEMES, generate
 
@@ -35,7 +35,7 @@ def difference(theirs: Outcome, ours: Outcome, *others: dict, **spec) -> Differe
     new = pod("new", 10, **spec)
     pods = {each["metadata"]["name"]: each for each in (new, *others)}
     before = State({"new": Placement()}, frozenset(), pods)
-    return Difference(generate(0), Step("create", new), "new", pods, before, theirs, ours, {})
+    return Difference(generate(0), Step("create", new), "new", pods, before, theirs, ours, {}, {})
 
 
 @pytest.mark.parametrize("name", accepted.ACCEPTED)
@@ -81,4 +81,24 @@ def test_only_an_exclusive_claim_excuses_following_its_user(mode: str, verdict: 
     volumes = [{"persistentVolumeClaim": {"claimName": "data"}}]
     found = difference(placed("a"), placed("b"), pod("user", nodeName="b", volumes=volumes), volumes=volumes)
     found.situation.others.append(manifest("PersistentVolumeClaim", "data", spec={"accessModes": [mode]}))
+    assert accepted.find(found) == verdict
+
+
+@pytest.mark.parametrize(("priority", "verdict"), [(10, "oldest-first"), (9, "")])
+def test_only_a_younger_pod_of_equal_priority_may_lose_its_turn(priority: int, verdict: str) -> None:
+    found = difference(WAITS, placed("a"), pod("younger", priority))
+    found.before.placements["younger"] = Placement()
+    found.their_placements.update(new=Placement(), younger=Placement("a"))
+    assert accepted.find(found) == verdict
+
+
+@pytest.mark.parametrize(("zone", "verdict"), [("y", "usable-node"), ("x", "")])
+def test_only_a_node_outside_the_zone_of_a_static_volume_may_be_given_up(zone: str, verdict: str) -> None:
+    found = difference(placed("a"), placed("b"), volumes=[{"persistentVolumeClaim": {"claimName": "data"}}])
+    found.situation.nodes += [manifest("Node", "a", {"labels": {ZONE: zone}})]
+    found.situation.others += [
+        manifest("PersistentVolumeClaim", "data", spec={"accessModes": ["ReadWriteMany"]}),
+        manifest("PersistentVolume", "disk", {"labels": {ZONE: "x"}}, spec={}),
+    ]
+    found = replace(found, their_volumes=("disk",))
     assert accepted.find(found) == verdict

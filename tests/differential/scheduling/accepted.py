@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.differential.scheduling.differences import Difference, Outcome, priority_of
-from tests.differential.scheduling.objects import claims_of, name_of
+from tests.differential.scheduling.objects import ZONE, claims_of, name_of
 
 
 class Accepted(NamedTuple):
@@ -61,6 +61,46 @@ def _follows_read_write_once_volume(difference: Difference) -> bool:
     return bool(in_use_on and their_node) and their_node not in in_use_on and ours.node in {"", *in_use_on}
 
 
+def _takes_oldest_first(difference: Difference) -> bool:
+    """Several pods waited, and Kubernetes gave Steersman's node for the pod to a younger one of equal priority."""
+    waiting = difference.before.waiting
+    ours = difference.steersman.placement
+    if difference.pod not in waiting or not (ours.node or ours.nominated):
+        return False
+    priority = priority_of(difference.pods[difference.pod])
+    return any(
+        priority_of(difference.pods[name]) == priority
+        and difference.their_placements.get(name) == ours
+        and difference.before.placements[name] != ours
+        for name in waiting[waiting.index(difference.pod) + 1 :]
+    )
+
+
+def _leaves_node_that_cannot_use_volume(difference: Difference) -> bool:
+    """Kubernetes bound static volumes for a node that is outside their zone, or that cannot attach so many."""
+    their_node = difference.kubernetes.placement.node
+    if not difference.their_volumes or not their_node or not difference.steersman.placement.node:
+        return False
+    situation = difference.situation
+    objects = {(obj["kind"], name_of(obj)): obj for obj in (*situation.nodes, *situation.others)}
+
+    def zone_of(kind: str, name: str) -> str:
+        return objects.get((kind, name), {}).get("metadata", {}).get("labels", {}).get(ZONE, "")
+
+    zone = zone_of("Node", their_node)
+    if zone and any(zone_of("PersistentVolume", name) not in ("", zone) for name in difference.their_volumes):
+        return True
+    csi_node = objects.get(("CSINode", their_node))
+    limit = csi_node["spec"]["drivers"][0].get("allocatable", {}).get("count") if csi_node else None
+    neighbours = [
+        pod
+        for pod in difference.before.pods.values()
+        if pod["spec"].get("nodeName") == their_node and pod["status"]["phase"] != "Succeeded"
+    ]
+    claims = {claim for pod in (difference.pods[difference.pod], *neighbours) for claim in claims_of(pod)}
+    return limit is not None and len(claims) > limit
+
+
 ACCEPTED = {
     "fewer-evictions": Accepted(
         _waits_for_terminating_pod,
@@ -71,6 +111,16 @@ ACCEPTED = {
         _retries_earlier,
         "Pod that fits after a change",
         "Kubernetes overlooks some changes, and retries the pod only after five minutes.",
+    ),
+    "oldest-first": Accepted(
+        _takes_oldest_first,
+        "Order of waiting pods with equal priority",
+        "Kubernetes orders them by their last attempt, and retries them in a random order.",
+    ),
+    "usable-node": Accepted(
+        _leaves_node_that_cannot_use_volume,
+        "Static volume that is bound for a pod",
+        "Kubernetes keeps the pod on a node to which the volume cannot be attached.",
     ),
     "read-write-once": Accepted(
         _follows_read_write_once_volume,

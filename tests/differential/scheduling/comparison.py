@@ -80,15 +80,18 @@ class _Match:
             self._planes.new_scores()
             theirs, ours = self._on_both(lambda game, step=step: game.perform(step))
             if theirs != ours:
-                difference = find_difference(
-                    self._situation, step, self._state, theirs, ours, self._planes.new_scores()
-                )
-                if not step.is_arrival and difference.pod in theirs.waiting:
-                    retried = self._kubernetes.recreate(difference.pod).placements[difference.pod]
-                    return replace(difference, retried=retried)
-                return difference
+                return self._investigate(step, theirs, ours)
             self._state = theirs
         return None
+
+    def _investigate(self, step: Step, theirs: State, ours: State) -> Difference:
+        """Describe a difference, with the evidence that the accepted differences need."""
+        difference = find_difference(self._situation, step, self._state, theirs, ours, self._planes.new_scores())
+        pod = difference.pod
+        difference = replace(difference, their_volumes=self._kubernetes.reserved_volumes(difference.pods[pod]))
+        if pod in theirs.waiting and pod in self._state.waiting:
+            return replace(difference, retried=self._kubernetes.recreate(pod).placements[pod])
+        return difference
 
     def _steps(self) -> Iterator[Step]:
         """Yield the arrivals. Then, while a pod waits, let preempted pods finish terminating, or make a change."""

@@ -33,7 +33,9 @@ class Difference:
     Attributes:
         pods: all pods after the step, as Steersman has them.
         before: the state before the step, on which both agreed.
+        their_placements: kube-scheduler's decisions about all pending pods, in the order of their arrival.
         scores: kube-scheduler's scores for the pod.
+        their_volumes: the static volumes that Kubernetes bound to the pod's unbound claims.
         retried: kube-scheduler's decision about a new copy of the pod, if the pod still waited after a change.
     """
 
@@ -44,7 +46,9 @@ class Difference:
     before: State
     kubernetes: Outcome
     steersman: Outcome
+    their_placements: dict[str, Placement]
     scores: Scores
+    their_volumes: tuple[str, ...] = ()
     retried: Placement | None = None
 
     @property
@@ -92,4 +96,6 @@ def find_difference(
         victims = tuple(pods[name] for name in sorted(state.victims - before.victims))
         return Outcome(state.placements.get(pod, Placement(message="the pod is gone")), victims)
 
-    return Difference(situation, step, pod, pods, before, outcome(theirs), outcome(ours), scores.get(pod, {}))
+    return Difference(
+        situation, step, pod, pods, before, outcome(theirs), outcome(ours), theirs.placements, scores.get(pod, {})
+    )

@@ -29,7 +29,7 @@ from tests.differential.scheduling.objects import (
 )
 from tests.differential.scheduling.situations import Situation, Step
 
-TIMEOUT_S = 60
+TIMEOUT_S = 30
 CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 MARKER_SPEC = {
     "containers": [{"name": "c", "image": "app:1"}],
@@ -195,23 +195,28 @@ class Game:
     def _placement(self, pod: Json) -> Placement | None:
         if node := pod["spec"].get("nodeName"):
             return Placement(node)
-        unbound = {name_of(other) for other in self._situation.others if "volumeName" not in other.get("spec", {})}
-        for name in unbound.intersection(claims_of(pod)):
+        for name in self._unbound_claims(pod):
             claim = self._cluster.get(f"/api/v1/namespaces/default/persistentvolumeclaims/{name}").body
             if node := claim["metadata"].get("annotations", {}).get(SELECTED_NODE):
                 # No driver runs, so a pod whose volume needs one is never bound.
                 is_provisioned = any(other.get("provisioner") == DRIVER for other in self._situation.others)
                 return Placement(node) if is_provisioned else None
-        if self._is_binding(unbound.intersection(claims_of(pod))):
+        if self.reserved_volumes(pod):
             return None
         refusal = _condition(pod, "PodScheduled", "False")
         if refusal is None:
             return None
         return Placement(nominated=pod["status"].get("nominatedNodeName", ""), message=refusal["message"])
 
-    def _is_binding(self, claims: set[str]) -> bool:
-        """Whether the scheduler has reserved a volume for one of the claims."""
+    def _unbound_claims(self, pod: Json) -> set[str]:
+        """Return those of a pod's claims that were created without a volume."""
+        unbound = {name_of(other) for other in self._situation.others if "volumeName" not in other.get("spec", {})}
+        return unbound.intersection(claims_of(pod))
+
+    def reserved_volumes(self, pod: Json) -> tuple[str, ...]:
+        """Return the volumes that have been chosen for a pod's unbound claims."""
+        claims = self._unbound_claims(pod)
         if not claims:
-            return False
+            return ()
         volumes = self._cluster.items("/api/v1/persistentvolumes")
-        return any(volume["spec"].get("claimRef", {}).get("name") in claims for volume in volumes)
+        return tuple(name_of(volume) for volume in volumes if volume["spec"].get("claimRef", {}).get("name") in claims)

@@ -264,17 +264,28 @@ async def test_an_older_cluster_ignores_the_zone_of_a_volume(cluster):
     assert await node_for(cluster, volumes=[data]) == "b"
 
 
-async def test_a_pod_is_not_refused_for_the_static_volumes_that_were_bound_for_it(cluster):
+@pytest.mark.parametrize(
+    ("limits", "labels", "expected"),
+    [
+        ({"a": 1, "b": 1}, {}, "b"),
+        ({}, {ZONE: "z"}, "b"),
+        ({"b": 1}, {}, "a"),  # unlike kube-scheduler, it takes a node that can use the volumes if there is one
+        ({}, {ZONE: "x"}, "a"),
+    ],
+)
+async def test_a_pod_is_not_refused_for_the_static_volumes_that_were_bound_for_it(cluster, limits, labels, expected):
+    cluster.caches.put(node("a", labels={ZONE: "x"}), node("b", cpu="8", memory="80Gi", labels={ZONE: "y"}))
     static = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
     cluster.caches.put(StorageClass.from_dict({"metadata": {"name": "static"}, **static}))
-    limit = {"drivers": [{"name": "disks", "allocatable": {"count": 1}}]}
-    cluster.caches.put(*(CSINode.from_dict({"metadata": {"name": name}, "spec": limit}) for name in "ab"))
-    cluster.caches.put(volume("one", {}), volume("two", {}))
+    for name, count in limits.items():
+        spec = {"drivers": [{"name": "disks", "allocatable": {"count": count}}]}
+        cluster.caches.put(CSINode.from_dict({"metadata": {"name": name}, "spec": spec}))
+    cluster.caches.put(volume("one", labels), volume("two", labels))
     await node_for(cluster, volumes=[await add_claim(cluster, "one"), await add_claim(cluster, "two")])
-    await bind(cluster, "one", {})
-    await bind(cluster, "two", {})
+    await bind(cluster, "one", labels)
+    await bind(cluster, "two", labels)
     await cluster.round(60)
-    assert cluster.get("new").spec.node_name == "b"
+    assert cluster.get("new").spec.node_name == expected
 
 
 # --- preemption ---
