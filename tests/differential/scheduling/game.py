@@ -30,13 +30,14 @@ from tests.differential.scheduling.objects import (
 from tests.differential.scheduling.situations import Situation, Step
 
 TIMEOUT_S = 30
+BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 CORDON = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
 MARKER_SPEC = {
     "containers": [{"name": "c", "image": "app:1"}],
     "priorityClassName": "low",
     "volumes": [{"name": "missing", "persistentVolumeClaim": {"claimName": "missing"}}],
 }
-_marker_numbers = count()
+_numbers = count()
 
 
 class PlayError(Exception):
@@ -167,18 +168,21 @@ class Game:
                 return state
 
     def _pass_marker(self) -> None:
-        marker = manifest("Pod", f"marker-{next(_marker_numbers)}", spec=MARKER_SPEC)
+        marker = manifest("Pod", f"marker-{next(_numbers)}", spec=MARKER_SPEC)
         self._create(marker)
         wait_for("the marker", lambda: _condition(self._cluster.get(path_of(marker)).body, "PodScheduled", "False"))
         self._delete(marker)
 
     def _budgets_are_current(self) -> bool:
         pods = self._cluster.items("/api/v1/namespaces/default/pods")
-        for budget in self._cluster.items("/apis/policy/v1/namespaces/default/poddisruptionbudgets"):
+        for budget in self._cluster.items(BUDGETS):
             selector = from_label_selector(LabelSelector.from_dict(budget["spec"]["selector"]))
             healthy = sum(_is_healthy(pod) and selector.matches(pod["metadata"]["labels"]) for pod in pods)
             status = budget.get("status", {})
             if not status.get("observedGeneration") or status.get("currentHealthy", 0) != healthy:
+                # Kubernetes overlooks a pod that leaves the selector, until the budget itself changes.
+                touch = {"metadata": {"annotations": {"touched": str(next(_numbers))}}}
+                self._cluster.merge(f"{BUDGETS}/{name_of(budget)}", touch)
                 return False
         return True
 
