@@ -3,8 +3,8 @@
 Packages are only ever added. containerd keeps its configuration, because the agent works with any, including Docker's.
 
 Envoy and all Python packages are part of a release. Other programs come from the host. An update takes effect at the
-program's next run, and for a library at the server's next start. A node keeps its first copy of catatonit. After crun
-is removed, the node needs a reboot to switch to runc. After pigz or igzip is removed, containerd needs a restart.
+program's next run, and for a library at the server's next start. A node keeps its first copy of catatonit. A container
+needs the runtime that started it until it ends. After pigz or igzip is removed, containerd needs a restart.
 """
 
 from __future__ import annotations
@@ -43,9 +43,17 @@ NEEDRESTART_FILE: Final = "needrestart/conf.d/steersman.conf"
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
 CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
-OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "crun": "crun", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
+OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
 USED_PACKAGES: Final = ("ca-certificates", "iproute2", "restic")
-USED_ON_NODES: Final = ("apparmor", "containerd", "containerd.io", "nftables", "runc", *OPTIONAL_ON_NODES.values())
+USED_ON_NODES: Final = (
+    "apparmor",
+    "containerd",
+    "containerd.io",
+    "crun",  # not installed for users, but they can choose it, and earlier versions started containers with it
+    "nftables",
+    "runc",
+    *OPTIONAL_ON_NODES.values(),
+)
 TIME_DAEMONS: Final = ("chronyd", "ntpd", "openntpd", "ntp-daemon")
 
 

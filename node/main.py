@@ -363,7 +363,7 @@ async def _run(
         cgroup_parent=config.cgroup_parent,
         pod_max_pids=config.pressure.pod_max_pids,
         pulls=pulls,
-        binary=config.default_runtime,
+        binary=config.default_runtime or "",
         clock=clock,
         entropy=entropy,
     )

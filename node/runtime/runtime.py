@@ -10,7 +10,6 @@ All of them keep their files below one directory, `state`.
 
 from __future__ import annotations
 
-import shutil
 import ssl
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from pathlib import Path
@@ -83,7 +82,7 @@ class ContainerdRuntime:
         clock: Clock | None = None,
         entropy: Entropy | None = None,
         starts_at_once: int | None = None,
-        binary: str | None = None,
+        binary: str = "",
         limits: oci.HostLimits | None = None,
     ) -> None:
         clock, entropy = clock or SystemClock(), entropy or SystemEntropy()
@@ -92,8 +91,6 @@ class ContainerdRuntime:
         self._cgroups = Cgroups()
         self._limits_known = limits is not None
         limits = limits or oci.read_host_limits(cgroup_parent)
-        if binary is None:  # crun is faster than runc, but refuses hosts with cgroup v1
-            binary = "crun" if limits.cgroup_version == 2 and shutil.which("crun") else ""
         handlers = Handlers(state, binary)
         self._entropy = entropy
         self._tasks = BackgroundTasks()

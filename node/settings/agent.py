@@ -29,7 +29,7 @@ class AgentConfig:
     max_pods: int = MAX_PODS
     pressure: PressureSettings = field(default_factory=PressureSettings)
     registration: Registration = field(default_factory=Registration)
-    default_runtime: str | None = None  # the program that replaces runc; None: chosen by the cgroup version
+    default_runtime: str | None = None  # the program that replaces runc; None for runc itself
     kubelet_port: int = 0  # the port of the kubelet API, or 0 if it is disabled
     envoy_path: Path | None = None  # None: the bundled Envoy
     allowed_unsafe_sysctls: tuple[str, ...] = ()

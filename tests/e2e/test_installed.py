@@ -18,6 +18,13 @@ from tests.vm.guest import ADDRESS, HOSTNAME
 pytestmark = pytest.mark.skipif(GUEST not in os.environ, reason="needs the reference host: ./check host")
 LABEL = "cat /proc/self/attr/current"
 UNCONFINED = {"type": "Unconfined"}
+RESTRICTED = {
+    "runAsNonRoot": True,
+    "runAsUser": 1000,
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
 SERVER = "echo hello >/index.html; exec httpd -f -p 8080 -h /"
 
 
@@ -72,6 +79,19 @@ def test_the_agent_loads_a_removed_default_profile_again_and_its_containers_get_
     for runtime in ("crun", "unconfined"):
         script = f"{LABEL}; sleep 600 >&- 2>&- & cat /proc/$!/environ >/dev/null && kill $!"
         assert "//&" in lab.on(HOSTNAME, f"aa-exec -p '{DEFAULT_PROFILE}//&{runtime}' -- sh -c '{script}'")
+
+
+def test_a_restricted_pod_has_traffic_and_no_profile_of_its_runtime(lab: Lab, namespace: str) -> None:
+    """The host has crun too. It would leave its own profile on the container, which denies sockets on Ubuntu 24.04."""
+    lab.on(HOSTNAME, "command -v crun && grep '^crun ' /sys/kernel/security/apparmor/profiles")
+    lab.steer("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+    restricted = {"securityContext": RESTRICTED}
+    server = pod("web", "exec httpd -f -p 8080 -h /etc", labels={"app": "web"}, container=restricted)
+    lab.apply(server, pod("client", container=restricted), service("web"), namespace=namespace)
+    lab.wait_ready(namespace, "web", "client")
+    assert lab.in_pod(namespace, "web", "cat /proc/1/attr/current").strip() == f"{DEFAULT_PROFILE} (enforce)"
+    request = "timeout 20 wget -qO- http://web/hostname || true"
+    eventually(lambda: lab.in_pod(namespace, "client", request) == "web\n", "the Service answers")
 
 
 def test_a_container_waits_for_its_named_profile_which_is_then_enforced(lab: Lab, namespace: str) -> None:

@@ -36,7 +36,7 @@ as_user .venv/bin/python -m compileall -qq control installer net node
 """
 MACHINE = Machine(
     "trixie",
-    packages=("docker.io", "docker-cli", "needrestart", "python3-venv", "ufw"),
+    packages=("crun", "docker.io", "docker-cli", "needrestart", "python3-venv", "ufw"),
     files={
         "containerd.io/DEBIAN/control": CONTAINERD_IO,
         # The strictest setting: a logout ends every process that is left in the session.
@@ -49,7 +49,6 @@ MACHINE = Machine(
         "catatonit",
         "conntrack",
         "containerd",
-        "crun",
         "iproute2",
         "isal",
         "nftables",
