@@ -132,8 +132,9 @@ def _owners_volume(context: PodContext, owner: Owner, path: str) -> rt.Mount | N
     container = owner.pod.spec.containers[0]
     if all(mount.mount_path != path for mount in container.volume_mounts):
         return None
-    mounts = [mount for mount in resolve_mounts(owner.pod, container, {}) if mount.destination == path]
-    return context.host.volumes.mounts(owner.pod, mounts)[-1]
+    mount = next(mount for mount in resolve_mounts(owner.pod, container, {}) if mount.destination == path)
+    own = replace(mount, id=f"{mount.id}-{context.pod.uid}")  # preparing a subPath again would replace the owner's
+    return context.host.volumes.mounts(owner.pod, [own])[0]
 
 
 async def follow_owners(context: PodContext, renew: Callable[[str, str], None]) -> None:

@@ -142,6 +142,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_COMMON}/checks/": ("integration/doctor",),
     f"{_COMMON}/eventloop": ("integration/test_eventloop.py",),
     f"{_COMMON}/images/": ("integration/images", "integration/runtime/test_pull.py"),
+    f"{_COMMON}/kubelet/": ("integration/runtime/test_nested_mounts.py", "sim/controllers", *_POD_LIFECYCLE),
     f"{_COMMON}/lineage": ("integration/volumes",),
     f"{_COMMON}/localvolumes": ("integration/volumes",),
     f"{_COMMON}/networkpolicies": ("integration/net/test_networkpolicies.py",),

@@ -30,6 +30,7 @@ CANNOT_START: Final = (
     "InvalidImageName",
     "ErrImageNeverPull",
     "CreateContainerConfigError",
+    "CreateContainerError",
 )
 
 

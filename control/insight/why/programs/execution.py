@@ -22,7 +22,7 @@ COMMAND: Final = ("command", "args", "image")
 def explain(failure: Failure) -> Explanation | None:
     if failure.says("exec format error"):
         return _wrong_format(failure)
-    if failure.says("runasnonroot"):
+    if failure.says("runasnonroot", "breaks non-root policy"):
         return _root_user(failure)
     if failure.says("no command specified"):
         return failure.because(f"neither {failure} nor its image has a command", "set the container's command", "image")

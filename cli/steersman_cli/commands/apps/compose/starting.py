@@ -25,7 +25,13 @@ from steersman_common.cancellation import cancel_and_wait
 
 EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
 # Events that Docker would report as an error of `up`, or that announce a loss of data.
-_REPORTED_EVENTS: Final = ("AllocationFailed", "NoLoadBalancerAddresses", "PortTaken", "ImageVolumeNotKept")
+_REPORTED_EVENTS: Final = (
+    "AllocationFailed",
+    "NoLoadBalancerAddresses",
+    "PortTaken",
+    "ImageVolumeNotKept",
+    "UnknownCapability",
+)
 _CONFLICTS: Final = (
     ("force_recreate", "no_recreate"),
     ("renew_anon_volumes", "no_recreate"),

@@ -22,6 +22,11 @@ def mount(volume, path, **more):
 @pytest.mark.parametrize(
     ("log", "container", "cause"),
     [
+        (
+            "Error: container's runAsUser breaks non-root policy",
+            {"securityContext": {"runAsUser": 0}},
+            "but runAsUser is 0",
+        ),
         ("exec container process `/app/run`: Exec format error", {}, "another architecture"),
         ("/app/x: error while loading shared libraries: libssl.so.1.1: cannot open", {}, "library libssl.so.1.1"),
         ("bash: line 1: psql: command not found", {}, "has no program psql"),
