@@ -177,7 +177,7 @@ class Volumes:
                     read_only=mount.read_only or _comes_from_api(volume) or _is_read_only(volume),
                     recursive_read_only=mount.recursive_read_only,
                     propagation=mount.propagation,
-                    flags=("nosuid", "nodev", "noexec") if volume.image is not None else (),
+                    flags=("nosuid", "nodev") if volume.image is not None else (),
                     relabel=self._may_relabel(pod, volume),
                 )
             )

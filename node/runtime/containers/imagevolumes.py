@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node.host.isolation import in_thread
-from node.host.mounts import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_RDONLY, MS_REMOUNT, mount, unmount
+from node.host.mounts import MS_BIND, MS_NODEV, MS_NOSUID, MS_RDONLY, MS_REMOUNT, mount, unmount
 from node.runtime.client import CALL_S, Containerd, explained
 from node.runtime.containerd import snapshots_pb2, types_pb2
 from node.runtime.containers import removal
@@ -22,7 +22,7 @@ from node.runtime.containers.rootfs import mount_lower
 from node.runtime.interface import CREATE_CONTAINER_ERROR, Image, RuntimeFailure
 
 GC_ROOT = "containerd.io/gc.root"
-FLAGS = MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC
+FLAGS = MS_RDONLY | MS_NOSUID | MS_NODEV
 
 
 class ImageVolumes:

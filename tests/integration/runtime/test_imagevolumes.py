@@ -7,9 +7,10 @@ from node.host import mounts
 from node.runtime.interface import Mount
 
 
-async def test_an_images_files_are_read_and_neither_written_nor_run(bench, registry, containerd):
+async def test_an_images_files_can_be_read_and_run_but_not_written(bench, registry, containerd):
     built = images.build(
-        [[images.File("/dir/file", b"content\n")], [images.File("/run", b"#!/bin/sh\n")]], command=("x",)
+        [[images.File("/dir/file", b"content\n")], [images.File("/run", b"#!/bin/sh\necho it ran\n", 0o755)]],
+        command=("x",),
     )
     images.push(built, registry, "library/data", "v1")
     sandbox, place = await bench.sandbox(), bench.directory / "volume"
@@ -17,17 +18,17 @@ async def test_an_images_files_are_read_and_neither_written_nor_run(bench, regis
     try:
         for _ in range(2):  # the second time it is there
             await bench.runtime.show_image(sandbox.pod_uid, await bench.image("data:v1"), place)
-        seen = Mount(str(place), "/data", read_only=True, flags=("noexec",))
+        seen = Mount(str(place), "/data", read_only=True)
         output = await bench.output_of(
             "sh",
             "-c",
-            "cat /data/dir/file; touch /data/new; grep ' /data ' /proc/mounts",
+            "cat /data/dir/file; touch /data/new; /data/run",
             sandbox=sandbox,
             mounts=(seen,),
         )
         assert "content\n" in output
         assert "Read-only file system" in output
-        assert "noexec" in output
+        assert "it ran" in output
     finally:
         mounts.unmount(place)
     (left,) = [one for one in await bench.runtime.containers() if one.key.pod_uid == sandbox.pod_uid]
