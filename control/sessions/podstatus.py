@@ -79,6 +79,11 @@ def final_status(status: Document, stored_phase: str, now: str) -> Document:
         for condition in status.get("conditions") or ()
         if condition.get("type") not in RESIZE_CONDITIONS
     ]
+    if final["phase"] == "Succeeded":
+        final["conditions"] = [
+            {**condition, "reason": reason} if condition.get("type") == "Initialized" else condition
+            for condition in final["conditions"]
+        ]
     return final
 
 

@@ -289,6 +289,16 @@ async def test_containers_behind_a_failed_init_container_stay_waiting_in_the_fin
     assert [status.state.waiting is not None for status in statuses] == [False, True, True]
 
 
+async def test_deleted_pod_that_succeeded_is_initialized_with_the_reason_pod_completed(plane: Plane) -> None:
+    status = {
+        "phase": "Running",
+        "conditions": [{"type": "Initialized", "status": "True"}],
+        "containerStatuses": [container("terminated", exitCode=0)],
+    }
+    condition = (await delete_and_watch(plane, await plane.pod("web"), status)).condition("Initialized")
+    assert (condition.status, condition.reason) == ("True", "PodCompleted")
+
+
 async def test_a_final_status_that_is_refused_does_not_block_the_deletion(plane: Plane) -> None:
     last = await delete_and_watch(plane, await plane.pod("web"), {"qosClass": "Guaranteed"})
     assert last.status.phase == "Pending"
