@@ -66,7 +66,7 @@ def facts(recording: Json) -> dict[str, Json]:
     for stage, status in recording["statuses"].items():
         found |= _status_facts(status, f"status {stage}")
     for query, log in recording["logs"].items():
-        found |= _seen(log) if log.startswith("argv\t") else {f"logs {query}".strip(): log}
+        found |= _seen(log) if "argv\t" in log else {f"logs {query}".strip(): log}
     for container, spec in recording["specs"].items():
         found |= {f"spec {container} {name}": value for name, value in specs.facts(spec).items()}
     for event in recording["events"]:

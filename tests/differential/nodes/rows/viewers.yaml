@@ -95,8 +95,8 @@ namespaces:
     - {hostNetwork: true, dnsPolicy: ClusterFirstWithHostNet, hostname: h}
     - {hostPID: true, hostIPC: true}
     - {shareProcessNamespace: true}
-    - securityContext:
-        sysctls: [{name: net.ipv4.ip_local_port_range, value: 2000 3000}, {name: kernel/shm_rmid_forced, value: "1"}]
+    - securityContext: # no kernel.* sysctl, because the isolated host has them read-only
+        sysctls: [{name: net.ipv4.ip_local_port_range, value: 2000 3000}, {name: net/ipv4/tcp_keepalive_time, value: "99"}]
     - {hostUsers: false}
     - {hostUsers: false, main: {securityContext: {procMount: Unmasked}}}
 
