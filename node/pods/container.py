@@ -331,7 +331,13 @@ class ContainerWorker:
             if self.pod.stopping:
                 raise Stopping
             began = host.clock.monotonic()
-            container = await host.runtime.start_container(container_spec)
+            try:
+                container = await host.runtime.start_container(container_spec)
+            except rt.RuntimeFailure as error:
+                if error.reason == rt.RUN_CONTAINER_ERROR:  # the container was created, and its process failed
+                    local.image, local.image_id = image.name, image.repo_digest
+                    self.event("Created", f"Created container: {spec.name}")
+                raise
         host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
         if is_restart:
             host.metrics.restarts.inc()

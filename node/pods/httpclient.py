@@ -24,7 +24,6 @@ MAX_BODY: Final = 10 << 10  # bytes of a response that are read, as by the kubel
 MAX_HEAD: Final = 1 << 20  # bytes of status lines and headers
 MAX_REQUESTS: Final = 10  # as Go's client
 REDIRECTS: Final = (301, 302, 303, 307, 308)
-_NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")  # by OpenSSL's version
 
 
 class RequestError(Exception):
@@ -108,7 +107,7 @@ async def _connect(request: Request, reader: _Reader) -> asyncio.Transport:
             lambda: asyncio.StreamReaderProtocol(reader), host, port, ssl=tls
         )
     except OSError as error:
-        if isinstance(error, ssl.SSLError) and error.reason in _NOT_TLS:
+        if isinstance(error, ssl.SSLError) and error.reason in networkerrors.NOT_TLS:
             raise NotTLSError(f'Get "{request.url}": http: server gave HTTP response to HTTPS client') from error
         raise DialError(f'Get "{request.url}": {dial_error(host, port, error)}') from error
     return transport

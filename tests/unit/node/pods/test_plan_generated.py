@@ -61,7 +61,7 @@ def check_stop(scenario: Scenario, runtime: ScriptedRuntime, script: Script, *, 
     mains = [other for other in scenario.scripts if other.role == "main"]
     began = min(scenario.deleted_at, max(first(runtime, "exit", main) for main in mains))
     deadline = began + max(1, scenario.grace)
-    hook_failed_at = first(runtime, "postStart ended", script) if script.post_start_fails else math.inf
+    hook_failed_at = hook_end(runtime, "postStart", script) if script.post_start_fails else math.inf
     has_own_stop = hook_failed_at <= began
     if has_own_stop:
         began, deadline = hook_failed_at, hook_failed_at + scenario.grace

@@ -239,6 +239,7 @@ async def test_a_command_that_cannot_run_counts_as_a_crash(node: Any, pod: Any) 
     assert status["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert status["lastState"]["terminated"]["reason"] == "StartError"
     assert status["lastState"]["terminated"]["exitCode"] == 128
+    assert (bool(status["imageID"]), node.messages("Created")[0]) == (True, "Created container: main")
     assert "nope" in status["lastState"]["terminated"]["message"]
     await node.time.advance(11)
     assert worker.status()["phase"] == "Running"
