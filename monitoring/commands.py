@@ -13,8 +13,9 @@ from click.core import ParameterSource
 from monitoring import delivery, edits, installation, removal, verification
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
+from monitoring.images import image_options
 from monitoring.options import NONE, choose_notifications, notification_options
-from monitoring.settings import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, INSTALLED_URL, PROMETHEUS_IMAGE, Settings, recorded
+from monitoring.settings import INSTALLED_URL, Settings, recorded
 from monitoring.state import Status
 from steersman import quantity
 from steersman.client import AsyncClient
@@ -72,19 +73,7 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
     callback=_url,
     help="Use this Prometheus instead of installing one. The URL may contain USER:PASSWORD@. `none` installs one again.",
 )
-@click.option("--grafana-image", default=GRAFANA_IMAGE, show_default=True, help="Grafana's image.")
-@click.option(
-    "--prometheus-image",
-    default=PROMETHEUS_IMAGE,
-    show_default=True,
-    help="Image of Prometheus 3, or of Prometheus 2 with a tag such as v2.55.1.",
-)
-@click.option(
-    "--alertmanager-image",
-    default=ALERTMANAGER_IMAGE,
-    show_default=True,
-    help="Image of Alertmanager 0.25 or later. It runs once there is a receiver or a heartbeat.",
-)
+@image_options
 @duration_option(
     "--timeout", default=300, text="How long to wait for the pods, not counting the download of their images."
 )

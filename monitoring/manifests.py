@@ -13,13 +13,11 @@ import yaml
 
 from monitoring import standby
 from monitoring.alertmanager import configuration as alertmanager
+from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from monitoring.prometheus import configuration
 from monitoring.settings import (
-    ALERTMANAGER_IMAGE,
-    GRAFANA_IMAGE,
     INSTALLED_URL,
     NAMESPACE,
-    PROMETHEUS_IMAGE,
     Settings,
     record,
     secret,

@@ -11,14 +11,12 @@ from urllib.parse import quote, urlsplit
 import yaml
 
 from monitoring.alertmanager.configuration import Notifications
+from monitoring.images import ALERTMANAGER_IMAGE, GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_common.notfound import or_none
 
 NAMESPACE: Final = "steersman-monitoring"
-GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.3"
-PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.1"
-ALERTMANAGER_IMAGE: Final = "docker.io/prom/alertmanager:v0.34.1"
 INSTALLED_URL: Final = f"http://prometheus.{NAMESPACE}.svc:9090"
 RECORD: Final = "steersman-installation"
 RECORD_KEY: Final = "settings.json"

@@ -1,0 +1,30 @@
+"""The images of this release, and the command-line options that replace them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import click
+
+from steersman_cli.framework.options import F
+
+GRAFANA_IMAGE: Final = "docker.io/grafana/grafana:13.2.3"
+PROMETHEUS_IMAGE: Final = "docker.io/prom/prometheus:v3.13.1"
+ALERTMANAGER_IMAGE: Final = "docker.io/prom/alertmanager:v0.34.1"
+
+
+def image_options(command: F) -> F:
+    """Add the parameters `grafana_image`, `prometheus_image` and `alertmanager_image`, which are fields of Settings."""
+    command = click.option(
+        "--alertmanager-image",
+        default=ALERTMANAGER_IMAGE,
+        show_default=True,
+        help="Image of Alertmanager 0.25 or later. It runs once there is a receiver or a heartbeat.",
+    )(command)
+    command = click.option(
+        "--prometheus-image",
+        default=PROMETHEUS_IMAGE,
+        show_default=True,
+        help="Image of Prometheus 3, or of Prometheus 2 with a tag such as v2.55.1.",
+    )(command)
+    return click.option("--grafana-image", default=GRAFANA_IMAGE, show_default=True, help="Grafana's image.")(command)
