@@ -318,6 +318,12 @@ _SOAK = (
         whole_core=True,
     ),
     Suite(
+        "monitoring-path",
+        "The README's autoscaling, and one message for the outage of each host",
+        whole_core=True,
+    ),
+    Suite("quiet-rollouts", "No message during half an hour of rollouts", settings={"ROLLOUT_MINUTES": "30"}),
+    Suite(
         "public-dashboards",
         "The queries of dotdc's and kubernetes-mixin's dashboards",
         argument="PUBLIC_DASHBOARDS",

@@ -19,10 +19,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import images
 from lab.topology import Topology
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from monitoring.targets import POOLS
+from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import ROOT, STEER
 from tests.e2e.workstation import UID, USER, Workstation, workstation
 from tests.support import copies
@@ -117,13 +117,6 @@ class Reader:
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
-
-
-def stand_in(port: int, *paths: str, answer: str = "ok") -> images.BuiltImage:
-    """An image whose server answers these health checks."""
-    pages = [images.File(f"/www{path}", answer.encode()) for path in paths]
-    server = ("sh", "-c", f"trap exit TERM; httpd -f -p {port} -h /www & wait", "sh")
-    return images.build([images.busybox_files(), pages], entrypoint=server, env=("PATH=/bin",))
 
 
 @pytest.fixture(scope="module")

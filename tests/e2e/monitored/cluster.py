@@ -22,11 +22,11 @@ from tests.e2e.labs import raised
 from tests.e2e.monitored import applications, dashboards
 from tests.e2e.monitored.applications import BLOG, SHOP
 from tests.e2e.monitored.dashboards import Dashboards
+from tests.e2e.monitored.programs import prometheus_image
 from tests.e2e.monitored.prometheus import Prometheus
 from tests.e2e.monitored.traffic import Traffic
-from tests.e2e.raised import ROOT, Lab, eventually
+from tests.e2e.raised import Lab, eventually
 
-PROMETHEUS = ROOT / ".tools" / "prometheus" / "usr" / "bin" / "prometheus"
 WARM_UP_S = 75  # a rate over one minute is right when Prometheus has seen the traffic for that long
 # Serves one connection: answers Grafana's health checks, and passes anything else to Prometheus.
 # It uses tee, because busybox' cat locks the pipe while it waits for the socket.
@@ -94,16 +94,10 @@ def _schedule_backups(lab: Lab, repository: Path) -> None:
 
 
 def _install(lab: Lab) -> Prometheus:
-    samples = {PROMETHEUS_IMAGE: _prometheus_image(), GRAFANA_IMAGE: _grafana_stand_in()}
+    samples = {PROMETHEUS_IMAGE: prometheus_image(), GRAFANA_IMAGE: _grafana_stand_in()}
     registry_images.push_missing(cluster.access(lab.topology), samples)
     status = json.loads(lab.steer("monitoring", "install", "-o", "json"))
     return Prometheus(status["url"])
-
-
-def _prometheus_image() -> images.BuiltImage:
-    assert PROMETHEUS.exists(), "Prometheus 3 is missing: run scripts/setup --dev"
-    files = [images.File("/bin/prometheus", PROMETHEUS.read_bytes(), 0o755), *images.shared_libraries(PROMETHEUS)]
-    return images.build([files], entrypoint=("/bin/prometheus",), user="65534")
 
 
 def _grafana_stand_in() -> images.BuiltImage:
