@@ -52,7 +52,7 @@ async def connect(client: AsyncClient, url: str) -> list[str]:
         await _disown(client, existing)
         return [f"the autoscaler keeps the Prometheus in the Secret {SECRET}, which this command did not set"]
     try:
-        secret = setting.secret(url)
+        secret = setting.secret(await _with_full_service_name(client, url))
     except setting.InvalidConnectionError as error:
         await disconnect(client)
         return [f"the autoscaler cannot use --prometheus-url: {error}"]
@@ -111,6 +111,22 @@ def probe(cluster: ClusterConfig) -> tuple[int, str]:
             return response.status, "" if response.status == 200 else json.load(response)["message"]
     except (OSError, http.client.HTTPException, ValueError, KeyError) as error:
         return 0, f"no answer from {server.netloc}: {error}"
+
+
+async def _with_full_service_name(client: AsyncClient, url: str) -> str:
+    """Complete a host NAME or NAME.NAMESPACE that names a Service: Grafana resolves it, but a member does not.
+
+    Raises ApiError, InvalidConnectionError.
+    """
+    connection = setting.parse(url)
+    name, _, namespace = connection.host.partition(".")
+    namespace = namespace or NAMESPACE
+    if "." in namespace or ":" in name or await or_none(client.get("services", name, namespace)) is None:
+        return url
+    address = urlsplit(url)
+    login, at, _ = address.netloc.rpartition("@")
+    port = f":{address.port}" if address.port else ""
+    return address._replace(netloc=f"{login}{at}{name}.{namespace}.svc{port}").geturl()
 
 
 async def _secret(client: AsyncClient) -> Document | None:

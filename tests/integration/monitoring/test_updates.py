@@ -236,3 +236,19 @@ async def test_a_connection_that_a_user_changed_is_neither_reset_nor_deleted(clu
     assert "did not set" in (await install(cluster))[0]
     await uninstall(cluster, delete_data=True)
     assert cluster.client.get("secrets", prometheusconnection.NAME, "kube-system")["data"] == patch["data"]
+
+
+@pytest.mark.parametrize(
+    ("given", "connected"),
+    [
+        ("http://me:p%40ss@thanos.default:9090/query", "http://me:p%40ss@thanos.default.svc:9090/query"),
+        ("http://thanos.default", "http://thanos.default.svc"),
+        ("http://thanos.test:9090", "http://thanos.test:9090"),
+    ],
+)
+async def test_the_autoscaler_gets_the_service_that_grafana_reaches_by_a_short_name(cluster, given, connected):
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "thanos"}, "spec": {"ports": [{"port": 80}]}}
+    cluster.client.create(service, namespace="default")
+    await install(cluster, Settings(prometheus_url=given))
+    secret = cluster.client.get("secrets", prometheusconnection.NAME, "kube-system")
+    assert base64.b64decode(secret["data"]["url"]).decode() == connected
