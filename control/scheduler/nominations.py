@@ -40,7 +40,7 @@ def place_or_preempt(
     if not np.count_nonzero(feasible):
         usable = satisfies_affinity(pod, nodes) if reserved and pod.affinity else None
         with nodes.assuming(reserved):
-            preemption = preempt(nodes, pod, profile, filter_cache, violations_of, usable)
+            preemption = preempt(nodes, pod, profile, filter_cache, violations_of, usable, nominated_node)
         return Decision(pod, nodes=nodes.count, refused=refused), preemption
     if nominated_node in nodes.rows and feasible[nodes.rows[nominated_node]]:
         return Decision(pod, nominated_node, nodes.count), None

@@ -48,11 +48,12 @@ def preempt(
     filter_cache: FilterCache,
     violations_of: BudgetViolations,
     among: Mask | None = None,
+    nominated_node: str = "",
 ) -> Preemption | None:
     """Choose a node and victims for an unschedulable pod. The node table is unchanged afterwards.
 
     `violations_of` returns the UIDs of the given pods whose eviction would violate a disruption budget. `among` limits
-    the choice of nodes.
+    the choice of nodes. The pod keeps its `nominated_node` unless another node has less important victims.
     """
     if not pod.preempts or nodes.lowest_priority >= pod.priority:
         return None
@@ -66,7 +67,8 @@ def preempt(
         }
         victims = _victims(nodes, pod, profile, batch, violating)
         youngest_first = sorted(victims, key=lambda row: _first_start(victims[row]), reverse=True)
-        for row in sorted(youngest_first, key=lambda row: _cost(victims[row], violating[row])):
+        nominated_first = sorted(youngest_first, key=lambda row: nodes.names[row] != nominated_node)
+        for row in sorted(nominated_first, key=lambda row: _cost(victims[row], violating[row])):
             # Topology rules also depend on other nodes, so check again with those nodes' pods in place.
             confirmed = _victims(nodes, pod, profile, {row: candidates[row]}, violating)
             if row in confirmed:

@@ -102,3 +102,10 @@ def test_only_a_node_outside_the_zone_of_a_static_volume_may_be_given_up(zone: s
     ]
     found = replace(found, their_volumes=("disk",))
     assert accepted.find(found) == verdict
+
+
+@pytest.mark.parametrize(("selector", "verdict"), [({}, "budget-for-all-pods"), ({"matchLabels": {"app": "a"}}, "")])
+def test_only_a_budget_with_an_empty_selector_excuses_other_victims(selector: dict, verdict: str) -> None:
+    found = difference(preempts("a", pod("one")), preempts("a", pod("two")))
+    found.situation.others.append(manifest("PodDisruptionBudget", "budget", spec={"selector": selector}))
+    assert accepted.find(found) == verdict

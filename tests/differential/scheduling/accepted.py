@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from tests.differential.engine.documents import Json
 from tests.differential.scheduling.differences import Difference, Outcome, priority_of
 from tests.differential.scheduling.objects import ZONE, claims_of, name_of
 
@@ -17,9 +18,33 @@ class Accepted(NamedTuple):
     reason: str
 
 
-def _harm(outcome: Outcome) -> tuple[list[int], int]:
-    priorities = [priority_of(victim) for victim in outcome.victims]
-    return sorted(priorities)[-1:], len(priorities)
+def _budget_selectors(difference: Difference) -> list[Json]:
+    return [
+        other["spec"]["selector"] for other in difference.situation.others if other["kind"] == "PodDisruptionBudget"
+    ]
+
+
+def _is_covered(difference: Difference, pod: Json) -> bool:
+    """Whether a disruption budget selects a pod by its labels."""
+    metadata = pod["metadata"]
+    return metadata.get("namespace") == "default" and any(
+        selector and selector["matchLabels"].items() <= metadata["labels"].items()
+        for selector in _budget_selectors(difference)
+    )
+
+
+def _is_no_worse(difference: Difference) -> bool:
+    """Whether fewer of Steersman's victims have a budget, or they are less important, or no more numerous."""
+
+    def covered(outcome: Outcome) -> int:
+        return sum(_is_covered(difference, victim) for victim in outcome.victims)
+
+    def harm(outcome: Outcome) -> tuple[list[int], int]:
+        priorities = sorted(map(priority_of, outcome.victims))
+        return priorities[-1:], len(priorities)
+
+    ours, theirs = difference.steersman, difference.kubernetes
+    return covered(ours) < covered(theirs) or harm(ours) <= harm(theirs)
 
 
 def _waits_for_terminating_pod(difference: Difference) -> bool:
@@ -31,7 +56,14 @@ def _waits_for_terminating_pod(difference: Difference) -> bool:
     is_leaving = any(
         pod["spec"].get("nodeName") == node and priority_of(pod) < priority for pod in difference.before.terminating
     )
-    return is_leaving and _harm(difference.steersman) <= _harm(difference.kubernetes)
+    return is_leaving and _is_no_worse(difference)
+
+
+def _honours_budget_for_all_pods(difference: Difference) -> bool:
+    """Both evict pods, and Steersman spares one that a budget with an empty selector covers."""
+    theirs, ours = difference.kubernetes.victims, difference.steersman.victims
+    spared = [pod for pod in theirs if pod not in ours and pod["metadata"].get("namespace", "default") == "default"]
+    return bool(ours and spared) and {} in _budget_selectors(difference)
 
 
 def _retries_earlier(difference: Difference) -> bool:
@@ -106,6 +138,11 @@ ACCEPTED = {
         _waits_for_terminating_pod,
         "Preemption on a node with a terminating pod",
         "Kubernetes can spare a pod that is already terminating, and evict a running one instead.",
+    ),
+    "budget-for-all-pods": Accepted(
+        _honours_budget_for_all_pods,
+        "PodDisruptionBudget with an empty selector, in preemption",
+        "Kubernetes' preemption ignores such a budget, although it selects every pod of its namespace.",
     ),
     "earlier-placement": Accepted(
         _retries_earlier,

@@ -327,3 +327,13 @@ async def test_a_nominated_pod_does_not_satisfy_affinity(cluster):
     await nominate_to_a(cluster, labels=DB, **IMPORTANT)
     assert await node_for(cluster, cpu="0", affinity={"podAffinity": {REQUIRED: [term(DB)]}}, **IMPORTANT) == ""
     assert cluster.get("new").status.nominated_node_name == ""
+
+
+async def test_a_pod_keeps_its_nominated_node_when_pods_terminate_elsewhere(cluster):
+    cluster.caches.put(node("b", cpu="4"))
+    await add_started(cluster, "older", "4", "a", day=1)
+    await add_started(cluster, "younger", "4", "b", day=2)
+    await node_for(cluster, cpu="4", **IMPORTANT)
+    await cluster.client.delete("pods", "older", "default")
+    await cluster.round(60)
+    assert cluster.get("new").status.nominated_node_name == "b"
