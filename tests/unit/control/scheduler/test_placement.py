@@ -255,6 +255,15 @@ async def test_a_pod_runs_in_the_zone_and_region_of_its_volume(cluster, of_volum
     assert await node_for(cluster, volumes=[data]) == expected
 
 
+async def test_a_node_that_several_labels_rule_out_is_counted_once(cluster):
+    cluster.caches.put(*(node(name, labels={ZONE: "x", REGION: "r"}) for name in "ab"))
+    data = await add_claim(cluster, "data")
+    await bind(cluster, "data", {ZONE: "y", REGION: "s"})
+    await node_for(cluster, volumes=[data])
+    message = cluster.get("new").condition("PodScheduled").message
+    assert message == "0/2 nodes are available: 2 node(s) had no available volume zone."
+
+
 async def test_an_older_cluster_ignores_the_zone_of_a_volume(cluster):
     cluster.caches.put(
         system_namespace({}), node("a", labels={ZONE: "x"}), node("b", cpu="8", memory="80Gi", labels={ZONE: "x"})
