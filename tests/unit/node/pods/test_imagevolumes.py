@@ -19,4 +19,5 @@ async def test_an_images_files_are_a_volume_once_the_image_is_there(node: Any, p
     started = node.runtime.specs[(await node.running()).id]
     (found,) = [one for one in started.mounts if one.destination == "/data"]
     assert found.read_only
+    assert "noexec" not in found.flags
     assert node.runtime.shown == {found.source: "docker.io/library/models:1"}
