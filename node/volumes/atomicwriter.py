@@ -87,7 +87,8 @@ def copy_out(directory: Path, relative: str, target: Path) -> None:
     target.unlink(missing_ok=True)
     source = directory / DATA / relative
     if not source.exists():
-        make_directory(target, target.parent)
+        target.mkdir()
+        _copy_permissions(directory, target)
         return
     for path in (source, *source.rglob("*")):
         copy = target / path.relative_to(source)

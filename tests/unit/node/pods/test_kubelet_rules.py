@@ -197,3 +197,10 @@ async def test_a_sub_path_of_a_secret_stays_in_memory(node: Any, pod: Any, fake_
     file = Path(mounts_of(await start(node, document))["/key"]["source"])
     assert (file.read_text(), file.stat().st_mode & 0o777) == ("x", 0o400)
     assert file.parent in fake_mounts.points
+
+
+async def test_a_missing_sub_path_gets_the_mode_of_its_volume(node: Any, pod: Any) -> None:
+    container = {"volumeMounts": [{"name": "v", "mountPath": "/missing", "subPath": "missing"}]}
+    document = with_volume(pod, {"configMap": {"name": "none", "optional": True}}, container=container)
+    directory = Path(mounts_of(await start(node, document))["/missing"]["source"])
+    assert directory.stat().st_mode & 0o7777 == 0o777
