@@ -128,6 +128,8 @@ def _volumes(seed: int) -> Json:
         paths = [f"/v/{name}", f"{parent}/{name}", f"/v/{name}/", f"v/{name}", f"/data/{name}"]
         [parent] = random.choices(paths, weights=[5, 3, 1, 1, 1])
         options = random.choice(rows("volumes")["mounts"]) if random.random() < 0.5 else {}
+        if name == "image":  # containerd 2.1 ignores the subPath of an image volume
+            options = {key: value for key, value in options.items() if not key.startswith("subPath")}
         volumes.append({"name": name, **sources[name]})
         mounts.insert(0, {"name": name, "mountPath": parent, **options})
     return {"volumes": volumes, "main": {"volumeMounts": mounts}}
