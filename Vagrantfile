@@ -27,6 +27,10 @@ SETTINGS = {
   "registry_mirrors" => "",      # comma-separated, such as "docker.io=http://192.168.63.1:5000"
   "ip_family" => "ipv4",         # dual: pods and Services also get IPv6; ipv6: the cluster uses only IPv6
   "monitoring" => false,         # Prometheus and Grafana on node-1
+  # With monitoring: as the options of `steer monitoring install`. Empty keeps the current value, and "none" removes it.
+  "monitoring_notify" => [],     # URLs of webhooks, Slack channels or mail servers
+  "monitoring_alertmanager_config" => "", # a file, relative to lab.yaml
+  "monitoring_heartbeat_url" => "",
   "ansible_variables" => {},     # further variables for the inventory
 }.freeze
 

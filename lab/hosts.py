@@ -108,7 +108,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         ]
     if host.role == "monitoring":
         return [
-            service("prometheus", *monitoring.SERVER),
+            *(service(name, *argv) for name, argv in monitoring.servers(topology, host).items()),
             service("gateway", *steersman_servers.command("lab-gateway")),
         ]
     if host.role == "storage":
@@ -145,7 +145,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
             argv += ["--ip-family", topology.ip_family]
         if topology.encrypt_pod_traffic:
             argv.append("--encrypt-pod-traffic")
-        if topology.monitoring:
+        if topology.monitoring and (topology.host_directory(host) / "etc" / Path(monitoring.METRICS).name).exists():
             argv += ["--autoscaler-metrics", monitoring.METRICS]
         if topology.store == "etcd":
             argv += etcd.member_flags(topology, host)
@@ -245,8 +245,6 @@ def _configure(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
         (etc / "registry.yml").write_text(REGISTRY_CONFIG)
     elif host.role == "monitoring":
         monitoring.configure(etc)
-    elif topology.monitoring:
-        monitoring.configure_member(etc)
 
 
 def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
@@ -383,6 +381,7 @@ SERVICE_MARKS = {
     "registry": b"/docker-registry",
     "etcd": b"/etcd",
     "prometheus": b"/prometheus",
+    "alertmanager": b"/prometheus-alertmanager",
     "glusterd": b"/glusterd",
     "shared": b"/glusterfs",
 }

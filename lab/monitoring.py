@@ -1,8 +1,8 @@
 """A lab's monitoring host: runs Debian's Prometheus, which discovers its targets through the control plane.
 
-The scrape configuration, rules and autoscaler queries come from `monitoring/prometheus`, as on installed clusters. The
-host reaches the members through the balancer, under the name `kubernetes`, with its own client certificate. Grafana runs
-in a pod, and reads Prometheus through `prometheus_gateway`.
+The scrape configuration and the rules come from `monitoring/prometheus`, as on installed clusters. The host reaches the
+members through the balancer, under the name `kubernetes`, with its own client certificate. Pods and members read
+Prometheus through `monitoring.gateway`. The host runs Alertmanager if its disk has a configuration for it.
 """
 
 from __future__ import annotations
@@ -11,23 +11,22 @@ import asyncio
 import re
 import shutil
 import subprocess
-from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
 from control.ca import files
 from lab.topology import PROMETHEUS_PORT, Host, LabError, Topology
-from monitoring import installation
-from monitoring.manifests import Settings
+from monitoring import gateway
+from monitoring import host as monitoring_host
+from monitoring.alertmanager import configuration as alertmanager
 from monitoring.prometheus import configuration
 from steersman._files import write_atomically
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
-from steersman.errors import ApiError
 
 SOURCE: Final = configuration.DIRECTORY
 HOME: Final = "/etc/steersman/prometheus"
-METRICS: Final = "/etc/steersman/autoscaler.yaml"  # on control hosts
+METRICS: Final = "/etc/steersman/autoscaler.yaml"  # on control hosts that an earlier version has started
 SCRAPE_INTERVAL: Final = "5s"  # shorter than on installed clusters, so that graphs appear quickly
 SERVER: Final = (
     "prometheus",
@@ -37,16 +36,33 @@ SERVER: Final = (
     f"--web.listen-address=0.0.0.0:{PROMETHEUS_PORT}",
     "--log.level=warn",
 )
-GATEWAY_PORT: Final = 9091
-GATEWAY_USER: Final = "grafana"
-GATEWAY_FILE: Final = "gateway-password"  # in HOME
+ALERTMANAGER_FILE: Final = "alertmanager.yml"  # in HOME
+ALERTMANAGER: Final = (
+    monitoring_host.ALERTMANAGER,
+    f"--config.file={HOME}/{ALERTMANAGER_FILE}",
+    "--storage.path=/var/lib/steersman/alertmanager",
+    *monitoring_host.ALERTMANAGER_FLAGS,
+)
+GATEWAY_FILE: Final = Path(gateway.LAB_FILE).name  # in HOME
 GROUPS: Final = ("system:monitoring",)
 POLL_S: Final = 0.05
 
 
+def directory(topology: Topology, host: Host) -> Path:
+    """Return the path of the host's HOME on this machine."""
+    return topology.host_directory(host) / "etc" / "prometheus"
+
+
+def servers(topology: Topology, host: Host) -> dict[str, tuple[str, ...]]:
+    """Return the command lines of Prometheus and, if there are receivers, of Alertmanager."""
+    if not (directory(topology, host) / ALERTMANAGER_FILE).exists():
+        return {"prometheus": SERVER}
+    return {"prometheus": (*SERVER, *alertmanager.PROMETHEUS_FLAGS), "alertmanager": ALERTMANAGER}
+
+
 def make_pki(topology: Topology, host: Host) -> None:
     """Issue the client certificate of the user `prometheus`, in the group `system:monitoring`."""
-    folder = topology.host_directory(host) / "etc" / "prometheus" / "pki"
+    folder = directory(topology, host) / "pki"
     authority = topology.directory / "pki"
     files.create_user(folder, authority, "prometheus", GROUPS, SystemClock())
     shutil.copy(authority / "ca.crt", folder)
@@ -55,7 +71,10 @@ def make_pki(topology: Topology, host: Host) -> None:
 def configure(etc: Path) -> None:
     """Write the Prometheus configuration to the host's directory."""
     folder = etc / "prometheus"
-    (folder / "prometheus.yml").write_text(configuration.render(SCRAPE_INTERVAL, _major_version()))
+    text = configuration.render(SCRAPE_INTERVAL, _major_version())
+    if (folder / ALERTMANAGER_FILE).exists():
+        text = monitoring_host.with_alertmanager(text)
+    (folder / "prometheus.yml").write_text(text)
     if not (folder / GATEWAY_FILE).exists():
         write_atomically(folder / GATEWAY_FILE, SystemEntropy().token(32), mode=0o600)
     shutil.copytree(SOURCE / "rules", folder / "rules", dirs_exist_ok=True)
@@ -65,31 +84,6 @@ def _major_version() -> int:
     done = subprocess.run([SERVER[0], "--version"], capture_output=True, text=True, check=False)
     version = re.search(r"version v?(\d+)", done.stdout + done.stderr)
     return int(version[1]) if version else 2
-
-
-async def install_grafana(
-    topology: Topology, client: AsyncClient, seconds: float | None, progress: Callable[[str], None]
-) -> installation.Status | None:
-    """Install Grafana unless the cluster has it, and wait until it is ready or has failed. Raises LabError."""
-    host = topology.monitoring
-    assert host is not None
-    password = topology.host_directory(host) / "etc" / "prometheus" / GATEWAY_FILE
-    if not password.exists():
-        raise LabError(
-            "an earlier version started this lab: to add Grafana, run `steer lab stop` and then this command"
-        )
-    try:
-        if await installation.status(client) is None:
-            url = f"http://{GATEWAY_USER}:{password.read_text()}@{host.address}:{GATEWAY_PORT}"
-            await installation.install(client, Settings(prometheus_url=url))
-        return await installation.wait(client, seconds, progress)
-    except ApiError as error:
-        raise LabError(f"the lab and its Prometheus are up, but Grafana could not be installed: {error}") from None
-
-
-def configure_member(etc: Path) -> None:
-    """Configure which Prometheus queries a control host's autoscaler may use."""
-    shutil.copy(SOURCE / Path(METRICS).name, etc)
 
 
 async def allow(client: AsyncClient) -> None:

@@ -19,7 +19,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 
-__all__ = ["ShrinkError", "Status", "install", "installed_settings", "status", "wait"]
+__all__ = ["ShrinkError", "Status", "check", "install", "installed_settings", "status", "wait"]
 
 POLL_S: Final = 0.25
 DOWNLOAD_REPORT_S: Final = 20.0
@@ -36,7 +36,7 @@ async def install(client: AsyncClient, settings: Settings) -> list[str]:
     An existing password, the volumes and a user's section `alerting` are kept.
     Raises ApiError, NotificationError, ShrinkError.
     """
-    await _check(client, settings)
+    await check(client, settings)
     own_alerting = await edits.own_alerting(client)
     namespace, *objects = documents(settings, own_alerting)
     await client.apply([namespace], check=True)
@@ -54,7 +54,8 @@ async def install(client: AsyncClient, settings: Settings) -> list[str]:
     return warnings + await _prune(client, objects)
 
 
-async def _check(client: AsyncClient, settings: Settings) -> None:
+async def check(client: AsyncClient, settings: Settings) -> None:
+    """Raise NotificationError or ShrinkError for settings that `install` refuses."""
     if fields := secrecy.file_fields(settings.notifications):
         raise NotificationError(
             f"the Alertmanager configuration names files, which its pod does not have: {', '.join(fields)}. "

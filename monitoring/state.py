@@ -55,6 +55,7 @@ class Status:
         password: "" if the installation has no Grafana.
         receivers: descriptions without credentials, like `heartbeat`.
         is_external: whether Prometheus is not part of the installation.
+        prometheus_host: the monitoring host of Ansible, Vagrant or a lab.
     """
 
     parts: tuple[Part, ...]
@@ -65,6 +66,7 @@ class Status:
     receivers: tuple[str, ...] = ()
     heartbeat: str = ""
     is_external: bool = False
+    prometheus_host: str = ""
 
     @property
     def ready(self) -> bool:
@@ -109,6 +111,10 @@ class Status:
         lines = [f"Receiver: {receiver}" for receiver in self.receivers]
         if not lines:
             lines.append("Receivers: none, so no alert is sent. Add one with `steer monitoring install --notify URL`")
+        elif self.prometheus_host:
+            lines.append(
+                f"Alertmanager on {self.prometheus_host} sends the alerts, and the standby reports its failure."
+            )
         elif self.is_external:
             lines.append(
                 "The standby sends messages only while Prometheus is down. Other alerts need an Alertmanager beside it."
@@ -170,7 +176,13 @@ async def _with_receivers(client: AsyncClient, current: Status, settings: Settin
     if not settings.prometheus_url:
         receivers += edits.describe_alertmanagers(await edits.own_alerting(client))
     heartbeat = next((destination.description for destination in destinations if destination.is_heartbeat), "")
-    return replace(current, receivers=tuple(receivers), heartbeat=heartbeat, is_external=bool(settings.prometheus_url))
+    return replace(
+        current,
+        receivers=tuple(receivers),
+        heartbeat=heartbeat,
+        is_external=bool(settings.prometheus_url),
+        prometheus_host=settings.prometheus_host,
+    )
 
 
 async def _standby_warnings(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
@@ -12,13 +12,26 @@ from click.core import ParameterSource
 import steersman_servers
 from lab.commands.options import DEFAULT, timeout_option, which_lab
 from lab.topology import GRPC_PORT, MACHINE_NAME, PROFILES, PROMETHEUS_PORT, REST_PORT, STORES, LabError, Topology
+from monitoring.images import image_options
+from monitoring.options import notification_options
 from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome
 from steersman_cli.framework.units import FLOAT_SECONDS
 from steersman_cli.machine.progress import timed
 from steersman_common.ipfamilies import MODES
 
+if TYPE_CHECKING:
+    from monitoring.installation import Status
+
 LISTED_VOLUMES = 10
+MONITORING_OPTIONS = (
+    "notify",
+    "alertmanager_config",
+    "heartbeat_url",
+    "grafana_image",
+    "prometheus_image",
+    "alertmanager_image",
+)
 
 
 @click.command()
@@ -69,6 +82,8 @@ LISTED_VOLUMES = 10
     "profiles and host ownership, and refuses externalIPs.",
 )
 @click.option("--monitoring", is_flag=True, help="Add a host that runs Prometheus, and run Grafana in a pod.")
+@notification_options
+@image_options
 @click.option(
     "--prometheus-port",
     default=PROMETHEUS_PORT,
@@ -116,6 +131,7 @@ def up(
     Examples:
       steer lab up
       steer lab up --name small --control 1 --nodes 1
+      steer lab up --monitoring --notify https://example.com/hook
     """
     settings = {
         key: value for key, value in options.items() if context.get_parameter_source(key) is not ParameterSource.DEFAULT
@@ -129,18 +145,35 @@ def up(
     if "prometheus_port" in settings and "monitoring" not in settings:
         click.echo("warning: --prometheus-port has no effect without --monitoring", err=True)
         del settings["prometheus_port"]
-    _bring_up(name, settings, timeout, output, restore)
+    monitoring_options = {key: settings.pop(key) for key in MONITORING_OPTIONS if key in settings}
+    if "monitoring" not in settings:
+        _refuse_monitoring_options(context, monitoring_options)
+    _bring_up(name, settings, timeout, output, restore, monitoring_options if "monitoring" in settings else None)
+
+
+def _refuse_monitoring_options(context: click.Context, options: dict[str, Any]) -> None:
+    """Variables in the environment are meant for labs with monitoring, and do not keep others from starting."""
+    for key in options:
+        if context.get_parameter_source(key) is ParameterSource.COMMANDLINE:
+            raise LabError(
+                f"--{key.replace('_', '-')} needs --monitoring. In a lab without a monitoring host, pass it to "
+                "`steer monitoring install`"
+            )
 
 
 def _bring_up(
-    name: str, settings: dict[str, Any], timeout: float | None, output: str, restore: Path | None = None
+    name: str,
+    settings: dict[str, Any],
+    timeout: float | None,
+    output: str,
+    restore: Path | None = None,
+    monitoring_options: dict[str, Any] | None = None,
 ) -> None:
-    """Create or resume a lab, and print how to reach it."""
+    """Create or resume a lab, and print how to reach it. `monitoring_options` is None without --monitoring."""
     from lab import (  # noqa: PLC0415
-        addresses,
         cluster,
         contexts,
-        monitoring,
+        monitoring_setup,
         startup,
     )
     from steersman.config import ConfigError  # noqa: PLC0415
@@ -148,17 +181,18 @@ def _bring_up(
 
     progress, user = timed(), invoker.current()
 
-    async def start_and_describe() -> tuple[Topology, dict[str, Any], list[str]]:
+    request = None if monitoring_options is None else monitoring_setup.Request.of(monitoring_options, user)
+
+    async def start_and_describe() -> tuple[Topology, dict[str, Any], Status | None]:
+        if request:
+            monitoring_setup.check(request)
         topology = await startup.up(name, settings, user, progress, timeout=timeout, restore=restore)
+        installed = await monitoring_setup.install(topology, request, timeout, progress) if request else None
         document = await cluster.status(topology) if output in DATA_FORMATS else {}
-        if not (settings.get("monitoring") and topology.monitoring):
-            return topology, document, []
-        async with cluster.connect(topology) as client:
-            grafana = await monitoring.install_grafana(topology, client, timeout, progress)
-        return topology, {**document, "grafana": grafana and grafana.document()}, grafana.lines() if grafana else []
+        return topology, {**document, "grafana": installed.document()} if installed else document, installed
 
     try:
-        topology, document, grafana_lines = asyncio.run(start_and_describe())
+        topology, document, installed = asyncio.run(start_and_describe())
     except KeyboardInterrupt:
         raise LabError(f"interrupted: repeat the command to continue, or run `steer lab stop --name {name}`") from None
     progress("the lab is up")
@@ -172,9 +206,17 @@ def _bring_up(
             progress(f"warning: your kubeconfig is unchanged: {error}")
     if output in DATA_FORMATS:
         print_data(output, document)
-        return
+    else:
+        _print_summary(topology, for_kubectl, installed.lines() if installed else [])
+    if request and installed:
+        monitoring_setup.require_standby(request, installed)
+
+
+def _print_summary(topology: Topology, for_kubectl: str, monitoring_lines: list[str]) -> None:
+    from lab import addresses  # noqa: PLC0415
+
     click.echo(
-        f"lab/{name} up: {len(topology.controls)} control, {len(topology.workers)} nodes, "
+        f"lab/{topology.name} up: {len(topology.controls)} control, {len(topology.workers)} nodes, "
         f"gRPC 127.0.0.1:{topology.grpc_port}, REST 127.0.0.1:{topology.rest_port}"
     )
     click.echo("\n".join(addresses.describe(topology)))
@@ -182,7 +224,7 @@ def _bring_up(
     click.echo(f"for kubectl: {for_kubectl}")
     if topology.monitoring:
         click.echo(f"Prometheus: http://127.0.0.1:{topology.prometheus_port}")
-    for line in grafana_lines:
+    for line in monitoring_lines:
         click.echo(line)
 
 

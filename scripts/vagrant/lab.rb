@@ -12,6 +12,8 @@ module Steersman
   class Lab
     BUILDER = "control-1".freeze # builds the release and runs Ansible
     MONITORING_HOST = "node-1".freeze
+    NOTIFICATIONS = %w[monitoring_notify monitoring_alertmanager_config monitoring_heartbeat_url].freeze
+    ALERTMANAGER_CONFIG = "alertmanager.yml".freeze # the copy in the builder's home directory
     MIN_MEMORY_MIB = 512 # a member takes 100, containerd 50, Debian 100
     # VirtualBox allows 192.168.56.0/21 without configuration. Its DHCP servers and other projects use the first networks.
     NEW_NETWORK = "192.168.63.0/24".freeze
@@ -96,12 +98,30 @@ module Steersman
         "steersman_cluster" => self["cluster"],
         "steersman_ip_family" => self["ip_family"],
         "steersman_registry_mirrors" => @mirrors,
+        **notification_variables,
       }
       children = groups.transform_values { |names| { "hosts" => hosts.slice(*names) } }
       { "all" => { "vars" => variables.merge(self["ansible_variables"]), "children" => children } }
     end
 
+    # The text of the user's Alertmanager configuration, or nil. It is read late, so that `vagrant destroy` does not need it.
+    def alertmanager_config
+      return nil unless alertmanager_file?
+      path = File.expand_path(self["monitoring_alertmanager_config"], File.dirname(@file))
+      invalid("monitoring_alertmanager_config must be a file, and there is no #{path}") unless File.file?(path)
+      read_text(path)
+    end
+
     private
+
+    def alertmanager_file? = !["", "none"].include?(self["monitoring_alertmanager_config"])
+    def read_text(file) = File.read(file, mode: "rb:bom|utf-8").encode("UTF-8") # Windows PowerShell writes UTF-16
+
+    def notification_variables
+      variables = @settings.slice(*NOTIFICATIONS).reject { |_name, value| value.empty? }
+      variables["monitoring_alertmanager_config"] = "~/#{ALERTMANAGER_CONFIG}" if alertmanager_file?
+      variables
+    end
 
     def data_directory = File.expand_path(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), File.dirname(@file))
     def network_record = File.join(data_directory, "steersman-network")
@@ -127,8 +147,7 @@ module Steersman
 
     def read_file
       return {} unless File.exist?(@file)
-      text = File.read(@file, mode: "rb:bom|utf-8").encode("UTF-8") # Windows PowerShell writes UTF-16
-      settings = YAML.safe_load(text) || {}
+      settings = YAML.safe_load(read_text(@file)) || {}
       settings.is_a?(Hash) ? settings : invalid("#{@file} must be a mapping of settings")
     rescue Psych::Exception, EncodingError => error
       invalid("#{@file} is not valid YAML: #{error.message}")
@@ -140,6 +159,7 @@ module Steersman
       when Integer then text.match?(/\A\d+\z/) ? text.to_i : invalid("#{name} must be a number, not #{value.inspect}")
       when false then BOOLEANS.fetch(text.downcase) { invalid("#{name} must be true or false, not #{value.inspect}") }
       when Hash then mapping(name, value)
+      when Array then value.is_a?(Array) ? value.map(&:to_s) : text.split
       else text
       end
     end
@@ -164,6 +184,9 @@ module Steersman
       end
       unless self["image_directory"].match?(%r{\A(https?|file)://.})
         invalid("image_directory must be an https, http or file URL, not #{self["image_directory"].inspect}")
+      end
+      NOTIFICATIONS.each do |name|
+        invalid("#{name} must be empty unless monitoring is true") unless self["monitoring"] || self[name].empty?
       end
       %w[control node].each do |role|
         invalid("#{role}_memory must be at least #{MIN_MEMORY_MIB} (MiB)") if self["#{role}_memory"] < MIN_MEMORY_MIB

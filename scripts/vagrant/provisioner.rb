@@ -107,7 +107,9 @@ module Steersman
     # Login shells, such as that of `vagrant ssh`, get `steer` and the inventory.
     def configure_builder
       inventory = JSON.pretty_generate(lab.inventory(@builder.ssh_info[:username]))
-      shell.execute("printf '%s\\n' #{inventory.shellescape} >inventory.json")
+      write_private("inventory.json", "#{inventory}\n")
+      alertmanager_config = lab.alertmanager_config
+      write_private(Lab::ALERTMANAGER_CONFIG, alertmanager_config) if alertmanager_config
       profile = <<~PROFILE
         if [ -d "$HOME/steersman" ]; then
           export PATH="$PATH:$HOME/steersman/.venv/bin" ANSIBLE_INVENTORY="$HOME/inventory.json"
@@ -116,6 +118,12 @@ module Steersman
         fi
       PROFILE
       shell.sudo("printf %s #{profile.shellescape} >/etc/profile.d/steersman.sh")
+    end
+
+    # The text can contain credentials. Vagrant's own error would quote the command.
+    def write_private(name, text)
+      command = "rm -f #{name} && (umask 077 && printf %s #{[text].pack("m0").shellescape} | base64 -d >#{name})"
+      raise Error, "Cannot write #{name} on #{Lab::BUILDER}. #{RETRY}" unless shell.execute(command, error_check: false) == 0
     end
 
     def run_playbook

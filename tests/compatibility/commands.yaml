@@ -1362,10 +1362,14 @@ steer lab stop --name: {takes: text, default: lab}
 steer lab stop --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab stop -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up: {does: command}
+steer lab up --alertmanager-config: {takes: filename}
+steer lab up --alertmanager-image: {takes: text, default: 'docker.io/prom/alertmanager:v0.34.1'}
 steer lab up --control: {takes: integer, default: 3}
 steer lab up --control-flag: {takes: text, repeatable: true}
 steer lab up --encrypt-pod-traffic: {takes: nothing}
+steer lab up --grafana-image: {takes: text, default: 'docker.io/grafana/grafana:13.2.3'}
 steer lab up --grpc-port: {takes: integer}
+steer lab up --heartbeat-url: {takes: text}
 steer lab up --ip-family: {takes: choice, choices: [ipv4, dual, ipv6], default: ipv4}
 steer lab up --monitoring: {takes: nothing}
 steer lab up --name: {takes: text, default: lab}
@@ -1373,10 +1377,12 @@ steer lab up --no-encrypt-pod-traffic: {takes: nothing}
 steer lab up --no-images: {takes: nothing}
 steer lab up --node-flag: {takes: text, repeatable: true}
 steer lab up --nodes: {takes: integer, default: 3}
+steer lab up --notify: {takes: text, repeatable: true}
 steer lab up --offline: {takes: nothing}
 steer lab up --online: {takes: nothing}
 steer lab up --output: {takes: choice, choices: [text, json, yaml], default: text}
 steer lab up --profile: {takes: choice, choices: [default, hardened], default: default}
+steer lab up --prometheus-image: {takes: text, default: 'docker.io/prom/prometheus:v3.13.1'}
 steer lab up --prometheus-port: {takes: integer, default: 9090}
 steer lab up --rest-port: {takes: integer}
 steer lab up --restore: {takes: directory}

@@ -2,9 +2,12 @@ entry points steersman.commands: read
 entry points steersman.commands.cluster: read
 inventory control_flags: []
 inventory control_ready_s: 300
+inventory monitoring_alertmanager_config: ''
 inventory monitoring_clients: []
 inventory monitoring_grafana_repository: 'https://apt.grafana.com'
+inventory monitoring_heartbeat_url: ''
 inventory monitoring_new_certificate: false
+inventory monitoring_notify: []
 inventory node_flags: []
 inventory node_pods_cgroup: steersman.slice/steersman-pods.service
 inventory node_ready_s: 300
@@ -38,6 +41,8 @@ lab.yaml control_memory: 1024
 lab.yaml image_directory: 'https://cloud.debian.org/images/cloud/bookworm/latest'
 lab.yaml ip_family: ipv4
 lab.yaml monitoring: false
+lab.yaml monitoring_alertmanager_config: ''
+lab.yaml monitoring_heartbeat_url: ''
 lab.yaml network: 192.168.56.0/24
 lab.yaml node_cpus: 2
 lab.yaml node_memory: 1536

@@ -59,6 +59,7 @@ def test_the_provider_and_the_architecture_are_the_workstations(
         ("ip_family", "6"),
         ("registry_mirrors", "docker.io"),
         ("monitoring", "maybe"),
+        ("monitoring_notify", "https://example.com/hook"),  # without monitoring
         ("ansible_variables", "a=b"),
         ("image_directory", "/srv/images"),
         ("playbook", "/etc/passwd"),
@@ -77,6 +78,42 @@ def test_settings_written_on_windows_reach_the_inventory(tmp_path: Path, encodin
     assert inventory["children"]["nodes"]["hosts"]["node-3"]["steersman_address"] == "192.168.63.103"
     assert list(inventory["children"]["monitoring"]["hosts"]) == ["node-1"]
     assert inventory["vars"]["steersman_profile"] == "hardened"
+
+
+def test_notification_settings_reach_the_builder_in_private_files(tmp_path: Path) -> None:
+    config = "route: {receiver: é}\n# '{{ .Status }}' $HOME\n"
+    (tmp_path / "own.yml").write_text(config)
+    settings = {
+        "monitoring": True,
+        "monitoring_notify": ["none"],
+        "monitoring_alertmanager_config": "own.yml",
+        "monitoring_heartbeat_url": "https://example.com/ping?a=1&b=2",
+    }
+    (tmp_path / "lab.yaml").write_text(yaml.safe_dump(settings))
+    builder = tmp_path / "builder"
+    builder.mkdir()
+    code = """node = machine(:libvirt)
+    lab = Steersman::Lab.new(SETTINGS, ENV["STEERSMAN_LAB"])
+    shell = Object.new
+    shell.define_singleton_method(:sudo) { |_command| 0 }
+    shell.define_singleton_method(:execute) { |command, **| system(command, chdir: ENV["BUILDER"]) ? 0 : 1 }
+    provisioner = Steersman::Provisioner.new(node, Struct.new(:lab).new(lab))
+    provisioner.instance_variable_set(:@builder, Struct.new(:communicate, :ssh_info).new(shell, { username: "vagrant" }))
+    provisioner.send(:configure_builder)"""
+    assert ruby(tmp_path, code, BUILDER=str(builder)) == 0
+    variables = json.loads((builder / "inventory.json").read_text())["all"]["vars"]
+    assert variables["monitoring_notify"] == ["none"]
+    assert variables["monitoring_heartbeat_url"] == settings["monitoring_heartbeat_url"]
+    assert (builder / variables["monitoring_alertmanager_config"].removeprefix("~/")).read_text() == config
+    assert {file.stat().st_mode & 0o777 for file in builder.iterdir()} == {0o600}
+
+
+def test_receivers_in_a_variable_are_separated_by_spaces(tmp_path: Path) -> None:
+    urls = ["https://example.com/hook", "smtp://example.com?from=a@example.com&to=b@example.com,c@example.com"]
+    code = 'machine(:libvirt); Steersman::Lab.new(SETTINGS, ENV["STEERSMAN_LAB"]).inventory("vagrant")["all"]["vars"]'
+    variables = ruby(tmp_path, code, STEERSMAN_MONITORING="true", STEERSMAN_MONITORING_NOTIFY=" ".join(urls))
+    assert variables["monitoring_notify"] == urls
+    assert "monitoring_heartbeat_url" not in variables
 
 
 def test_an_ipv6_cluster_gets_addresses_and_stays_reachable_over_ipv4(tmp_path: Path) -> None:

@@ -1,11 +1,10 @@
-"""What Prometheus and the autoscaler are given can be read by them."""
+"""Prometheus accepts the configuration that a lab gives it."""
 
 from __future__ import annotations
 
 import subprocess
 from pathlib import Path
 
-from control.autoscale.prometheus.rules import read_configuration
 from lab import monitoring
 
 
@@ -19,8 +18,3 @@ def test_prometheus_takes_the_configuration_and_its_rules(tmp_path: Path) -> Non
     done = subprocess.run(["promtool", "check", "config", str(file)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "3 rule files" in done.stdout
-
-
-def test_the_autoscaler_takes_its_queries() -> None:
-    found = read_configuration(monitoring.SOURCE / "autoscaler.yaml")
-    assert found.prometheus == "http://monitoring:9090"

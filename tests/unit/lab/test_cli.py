@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from lab import cluster, startup
+from lab import cluster, monitoring_setup, startup
 from lab.commands import lab
 from lab.topology import Topology
 from steersman_cli.framework import confirmation
@@ -22,7 +22,11 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
         calls.append({"settings": settings, "timeout": timeout})
         return Topology(name, grpc_port=7453, rest_port=6453)
 
+    async def install(*_: Any) -> None:
+        return None
+
     monkeypatch.setattr(startup, "up", up)
+    monkeypatch.setattr(monitoring_setup, "install", install)
     monkeypatch.delenv("SUDO_UID", raising=False)
     return calls
 
@@ -48,6 +52,21 @@ def test_only_the_options_that_were_given_become_settings(calls, flags: tuple[st
 def test_a_lab_is_waited_for_as_long_as_somebody_said_or_as_the_machine_needs(calls, flags, waited) -> None:
     CliRunner().invoke(lab, ["up", *flags])
     assert [call["timeout"] for call in calls] == [waited]
+
+
+@pytest.mark.parametrize(
+    ("flags", "variables", "message"),
+    [
+        (("--notify", "https://hooks.test/T0KEN"), {}, "--notify needs --monitoring"),
+        (("--monitoring", "--notify", "ftp://hooks.test/T0KEN"), {}, "a receiver's URL starts with"),
+        (("--monitoring",), {"STEER_HEARTBEAT_URL": "ftp://hooks.test/T0KEN"}, "the heartbeat's URL must start"),
+    ],
+)
+def test_notification_options_that_cannot_work_start_no_lab(calls, flags, variables, message) -> None:
+    result = CliRunner().invoke(lab, ["up", *flags], env=variables)
+    assert (result.exit_code, calls) == (1, [])
+    assert message in result.output
+    assert "T0KEN" not in result.output
 
 
 def test_offline_and_online_exclude_each_other(calls) -> None:

@@ -30,15 +30,28 @@
       | map(attribute='item') | list }}
   when: control_founding | bool and not common_new_ca.changed | default(false) # in a first run, they may not exist yet
 
-- name: Install the autoscaler's Prometheus queries
+# The role `monitoring` connects the autoscaler without a file. Earlier releases needed one, and a host that has it keeps it:
+# it may have a user's rules, and a rollback needs it.
+- name: Look for the autoscaler's file
+  ansible.builtin.stat: { path: "{{ steersman_etc }}/autoscaler.yaml", get_checksum: false }
+  register: control_queries_file
+  when: groups['monitoring'] | default([]) | length > 0
+
+- name: Install the autoscaler's rules, if the checkout has any
   steersman_files:
     files:
       - path: "{{ steersman_etc }}/autoscaler.yaml"
-        content: >-
-          {{ lookup('ansible.builtin.file', steersman_monitoring ~ '/prometheus/autoscaler.yaml')
-          | replace('//monitoring:', '//' ~ hostvars[groups['monitoring'][0]].steersman_address | steersman_host_port('')) }}
+        content: "{{ lookup('ansible.builtin.file', control_own_queries) | replace('//monitoring:', control_prometheus) }}"
   register: control_queries
-  when: groups['monitoring'] | default([]) | length > 0
+  when: groups['monitoring'] | default([]) | length > 0 and control_own_queries is file
+
+- name: Keep Prometheus' address in the autoscaler's file current
+  ansible.builtin.replace:
+    path: "{{ steersman_etc }}/autoscaler.yaml"
+    regexp: "^(prometheus: http:)//.*:9090$"
+    replace: '\1{{ control_prometheus }}9090'
+  register: control_queries_address
+  when: control_queries_file.stat.exists | default(false) and control_own_queries is not file
 
 - name: Install the member
   steersman_step:
@@ -53,7 +66,7 @@
       tls_sans: "{{ steersman_tls_sans + [steersman_client_address | default('')] | select | list }}"
       open_firewall: "{{ steersman_open_firewall | bool }}"
       initial_cluster: "{{ steersman_initial_cluster if control_founding | bool else '' }}"
-      restart: "{{ control_queries is changed }}"
+      restart: "{{ control_queries is changed or control_queries_address is changed }}"
     secrets:
       keys: "{{ control_keys }}"
 

@@ -12,13 +12,18 @@ control_uses_etcd: "{{ control_flags | join(' ') is search('etcd://') }}"
 control_founding: >-
   {{ control_uses_etcd | bool or (control_looks_new | bool and
   control_other_nodes.results | default([]) | selectattr('stat', 'defined') | selectattr('stat.exists') | list | length == 0) }}
+control_own_queries: "{{ steersman_monitoring }}/prometheus/autoscaler.yaml"
+control_has_queries: >-
+  {{ groups['monitoring'] | default([]) | length > 0 and
+  (control_own_queries is file or control_queries_file.stat.exists | default(false)) }}
+control_prometheus: "//{{ hostvars[groups['monitoring'][0]].steersman_address | steersman_host_port('') }}"
 control_all_flags: >-
   {{ ['--cluster-cidr=' ~ steersman_cluster_cidr, '--service-cidr=' ~ steersman_service_cidr, '--dns-ip=' ~ steersman_dns_ip,
   '--cluster-domain=' ~ steersman_cluster_domain]
   + (['--load-balancer-addresses=' ~ steersman_load_balancer_addresses | replace(' ', '')] if steersman_load_balancer_addresses else [])
   + (['--ip-family=' ~ steersman_ip_family] if steersman_ip_family != 'ipv4' else [])
   + (['--profile=' ~ steersman_profile] if steersman_profile != 'default' else [])
-  + (['--autoscaler-metrics=' ~ steersman_etc ~ '/autoscaler.yaml'] if groups['monitoring'] | default([]) else [])
+  + (['--autoscaler-metrics=' ~ steersman_etc ~ '/autoscaler.yaml'] if control_has_queries | bool else [])
   + control_flags }}
 # In Base64, because Ansible would turn the JSON of the encryption keys into a mapping. Null removes a file.
 control_keys:

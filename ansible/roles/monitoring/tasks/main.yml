@@ -55,6 +55,16 @@
   failed_when: monitoring_version.rc != 0 and not ansible_check_mode
   check_mode: false
 
+- name: Compute the host's settings
+  ansible.builtin.import_tasks: cluster.yml
+  vars: { monitoring_applies: false }
+
+- name: Set up the gateway
+  ansible.builtin.import_tasks: gateway.yml
+
+- name: Set up or remove Alertmanager
+  ansible.builtin.include_tasks: "{{ 'alertmanager.yml' if monitoring_plan.alertmanager_config else 'no-alertmanager.yml' }}"
+
 - name: Configure Prometheus
   steersman_files:
     files:
@@ -68,7 +78,7 @@
         owner: prometheus
         mode: "0600"
       - path: /etc/prometheus/prometheus.yml
-        content: "{{ configuration if before_version_3 else configuration | replace('# Prometheus 3: ', '') }}"
+        content: "{{ monitoring_plan.prometheus_config }}"
         read_by: prometheus
       - path: /etc/prometheus/steersman-hosts
         content: "\n# BEGIN Steersman's control plane\n{{ monitoring_hosts_entries }}# END Steersman's control plane\n"
@@ -78,8 +88,6 @@
         read_by: prometheus
   vars:
     own: "{{ steersman_secrets }}/monitoring/prometheus"
-    configuration: "{{ lookup('ansible.builtin.template', steersman_monitoring ~ '/prometheus/prometheus.yml.j2') }}"
-    before_version_3: "{{ monitoring_version.stdout | default('') is not search('version v?([3-9]|[1-9][0-9])[.]') }}"
   register: monitoring_written
 
 # Several addresses: whichever member answers is asked.
@@ -96,6 +104,15 @@
     enabled: true
     state: "{{ 'restarted' if monitoring_written.readers or monitoring_rules is changed else 'started' }}"
   when: not ansible_check_mode
+
+- name: Update the cluster
+  ansible.builtin.import_tasks: cluster.yml
+  vars: { monitoring_applies: true }
+
+- name: Print the warnings
+  ansible.builtin.debug:
+    msg: "{{ monitoring_plan.warnings }}"
+  when: monitoring_plan.warnings | length > 0
 
 - name: Wait until Prometheus scrapes the control plane
   ansible.builtin.uri: { url: "http://127.0.0.1:9090/api/v1/targets?state=active", use_proxy: false }
@@ -137,3 +154,16 @@
       ({{ monitoring_repository_problem }}){% endif %}. Set monitoring_grafana_repository to a repository that the host can
       reach and run this again, or run `steer monitoring install`.
   when: monitoring_grafana.rc != 0 and not monitoring_repository_added | default(false)
+
+- name: Wait for the standby, and check the autoscaler's connection
+  ansible.builtin.command: "{{ monitoring_step }} verify {{ steersman_secrets | quote }}/config.yaml"
+  register: monitoring_verified
+  changed_when: false
+  delegate_to: localhost
+  become: false
+  when: not ansible_check_mode and monitoring_installed is defined and monitoring_plan.gateway_password | length > 0
+
+- name: Print the autoscaler's connection and the receivers
+  ansible.builtin.debug:
+    msg: "{{ monitoring_verified.stdout }}"
+  when: monitoring_verified is not skipped

@@ -1,0 +1,141 @@
+"""The steps of the Ansible role `monitoring` that run on the workstation.
+
+Their arguments are `install` or `verify`, and steer's configuration file.
+
+`install` reads the role's variables as JSON from standard input, and prints the host's files as JSON. Both contain
+credentials. Errors, and the output of `verify`, contain none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import yaml
+
+from monitoring import host, installation, verification
+from monitoring.alertmanager import configuration
+from monitoring.alertmanager.receivers import NotificationError
+from monitoring.options import NONE, choose_notifications
+from monitoring.settings import NAMESPACE, Settings
+from steersman import config
+from steersman.client import AsyncClient
+from steersman.config import ClusterConfig, ConfigError
+from steersman.errors import ApiError
+from steersman.transport import GrpcTransport
+
+STANDBY_TIMEOUT_S: Final = 300.0
+PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting
+# The role's variable for each option that an error can name.
+VARIABLES: Final = {
+    "--notify (or STEER_NOTIFY)": "monitoring_notify",
+    "--notify": "monitoring_notify",
+    "--alertmanager-config": "monitoring_alertmanager_config",
+    "--heartbeat-url": "monitoring_heartbeat_url",
+}
+
+
+def main() -> None:
+    step, config_file = sys.argv[1:]
+    try:
+        asyncio.run(_run(step, config.load(Path(config_file))))
+    except NotificationError as error:
+        message = str(error)
+        for option, variable in VARIABLES.items():
+            message = message.replace(option, variable)
+        sys.exit(message)
+    except (ApiError, ConfigError) as error:
+        sys.exit(str(error))
+
+
+async def _run(step: str, cluster: ClusterConfig) -> None:
+    async with AsyncClient(GrpcTransport.from_config(cluster)) as client:
+        if step == "install":
+            json.dump(await install(client, json.load(sys.stdin)), sys.stdout)
+        else:
+            await _verify(client, cluster)
+
+
+async def install(client: AsyncClient, request: dict[str, Any]) -> dict[str, Any]:
+    """Update the cluster, unless `check` is set, and return what the host needs. Raises ApiError, NotificationError."""
+    options = _options(request)
+    before = await _fingerprint(client)
+    current = await host.current_settings(
+        client, request["name"], request["address"], request["password"], grafana=False
+    )
+    if current is None:
+        if any(options.values()):
+            raise NotificationError(host.OTHER_PROMETHEUS)
+        return {**_host_files(Settings(), request["prometheus_config"]), "changed": False, "warnings": []}
+    settings = replace(current, notifications=choose_notifications(current.notifications, **options))
+    await installation.check(client, settings)
+    warnings = [] if request["check"] else await installation.install(client, settings)
+    if (yaml.safe_load(request["prometheus_config"]).get("alerting") or {}).get("alertmanagers"):
+        warnings.append(
+            "keeping your section `alerting` in prometheus.yml.j2. Your Alertmanager should route the alert Watchdog to "
+            "no receiver, because it always fires"
+        )
+    changed = settings.notifications != current.notifications or await _fingerprint(client) != before
+    return {**_host_files(settings, request["prometheus_config"]), "changed": changed, "warnings": warnings}
+
+
+def _options(request: dict[str, Any]) -> dict[str, Any]:
+    """Turn the role's variables into the arguments of `choose_notifications`. An empty variable is one that is not given."""
+    notify = request["notify"] or []
+    urls = notify.split() if isinstance(notify, str) else notify
+    if not isinstance(urls, list) or not all(isinstance(url, str) for url in urls):
+        raise NotificationError("--notify must be a URL or a list of URLs")
+    path = request["alertmanager_config"] or ""
+    heartbeat_url = request["heartbeat_url"] or None
+    if not isinstance(path, str) or "\n" in path:
+        raise NotificationError("--alertmanager-config must be the path of a file")
+    if not isinstance(heartbeat_url, str | None):
+        raise NotificationError("--heartbeat-url must be one URL")
+    if path == NONE:
+        urls, path = urls or [NONE], ""
+    try:
+        own_config = Path(path).expanduser().read_text(encoding="utf-8") if path else None
+    except OSError as error:
+        raise NotificationError(
+            f"--alertmanager-config: cannot read {Path(path).absolute()}: {error.strerror}"
+        ) from None
+    except UnicodeDecodeError:
+        raise NotificationError("--alertmanager-config: the file is not text") from None
+    return {"notify": urls, "alertmanager_config": own_config, "heartbeat_url": heartbeat_url}
+
+
+def _host_files(settings: Settings, prometheus_config: str) -> dict[str, Any]:
+    is_enabled = settings.notifications.enabled
+    return {
+        "gateway_password": urlsplit(settings.prometheus_url).password or "",
+        "prometheus_config": host.with_alertmanager(prometheus_config) if is_enabled else prometheus_config,
+        "prometheus_flags": configuration.PROMETHEUS_FLAGS if is_enabled else (),
+        "alertmanager_config": configuration.render(settings.notifications) if is_enabled else "",
+        "alertmanager_flags": host.ALERTMANAGER_FLAGS,
+        "alertmanager_address": host.ALERTMANAGER_ADDRESS,
+    }
+
+
+async def _fingerprint(client: AsyncClient) -> list[object]:
+    """Return a value that differs after an installation has changed something."""
+    secrets = await client.list("secrets", NAMESPACE)
+    deployments = await client.list("deployments", NAMESPACE)
+    return [*(secret.get("data") for secret in secrets), *(deployment["spec"] for deployment in deployments)]
+
+
+async def _verify(client: AsyncClient, cluster: ClusterConfig) -> None:
+    current = await installation.wait(client, STANDBY_TIMEOUT_S, lambda _: None)
+    if current is None:
+        sys.exit("monitoring was uninstalled meanwhile: run the playbook again")
+    if current.ready:
+        current = await verification.check_standby(client, current, lambda _: None)
+    current = await verification.check_autoscaler(cluster, current, PROBE_ATTEMPTS)
+    lines = [*(f"warning: {warning}" for warning in current.warnings), *replace(current, password="").lines()]
+    sys.stdout.write("\n".join(lines))
+    if not current.ready:
+        sys.exit("monitoring in the cluster is not ready")
