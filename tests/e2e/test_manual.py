@@ -123,8 +123,10 @@ class Reader:
 def reader() -> Iterator[Reader]:
     with workstation() as station:
         reader = Reader(station, station.new_lab())
-        scraped = json.dumps({"data": {"activeTargets": [{"scrapePool": pool, "health": "up"} for pool in POOLS]}})
-        station.world.images.add(PROMETHEUS_IMAGE, stand_in(9090, "/-/ready", "/api/v1/targets", answer=scraped))
+        targets = [{"scrapePool": pool, "health": "up"} for pool in POOLS]
+        answer = {"status": "success", "data": {"activeTargets": targets, "resultType": "vector", "result": []}}
+        prometheus = stand_in(9090, "/-/ready", "/api/v1/targets", "/api/v1/query", answer=json.dumps(answer))
+        station.world.images.add(PROMETHEUS_IMAGE, prometheus)
         station.world.images.add(GRAFANA_IMAGE, stand_in(3000, "/api/health", "/api/datasources/uid/prometheus/health"))
         shutil.copytree(ROOT / "examples", reader.clone / "examples")
         os.chown(reader.clone, UID, UID)
