@@ -19,9 +19,22 @@ DATA, DATA_NEW = "..data", "..data_tmp"
 
 
 def write_payload(directory: Path, files: Payload, version: str, group: int | None = None) -> bool:
-    """Atomically replace a directory's content with `files`, named `version`. Return False if it was already current."""
-    if _current_files(directory) == {path: (file.content, _mode(file, group)) for path, file in files.items()}:
-        return False
+    """Atomically replace a directory's content with `files`, as the `version` "data-N". Return whether it changed."""
+    wanted = {path: (file.content, _mode(file, group)) for path, file in files.items()}
+    is_outdated = _current_files(directory) != wanted
+    if is_outdated:
+        _switch_to(directory, files, version, group)
+    # A crash may have interrupted the previous call here.
+    publish(directory)
+    current = (directory / DATA).readlink().name
+    for entry in list(directory.glob(f"{DATA}-*")):
+        if entry.name != current:
+            shutil.rmtree(entry, ignore_errors=True)
+    return is_outdated
+
+
+def _switch_to(directory: Path, files: Payload, version: str, group: int | None) -> None:
+    """Write a new version, and point `..data` at it."""
     data = directory / f"..{version}"
     shutil.rmtree(data, ignore_errors=True)
     for relative, file in files.items():
@@ -36,15 +49,10 @@ def write_payload(directory: Path, files: Payload, version: str, group: int | No
         for path in (data, *filter(Path.is_dir, data.rglob("*"))):
             os.chown(path, -1, group)
             path.chmod(0o755 | stat.S_ISGID)
-    old = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
     with suppress(FileNotFoundError):
         (directory / DATA_NEW).unlink()
     (directory / DATA_NEW).symlink_to(data.name)
     (directory / DATA_NEW).rename(directory / DATA)
-    publish(directory)
-    if old and old != data.name:
-        shutil.rmtree(directory / old, ignore_errors=True)
-    return True
 
 
 def publish(directory: Path, below: Path = Path()) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import stat
 from pathlib import Path
 
@@ -21,11 +22,14 @@ from steersman_common.podresources import enforced_limits
 
 def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     """Give a volume's directory its file system, mode and group. Idempotent. Raises OSError."""
+    if volume.empty_dir is None and _in_memory(volume, kubelet_rules=False) and not path.is_mount():
+        _clear(path)  # after a reboot, agents up to version 0.6.0 could write a Secret before they mounted its tmpfs
     if (path / DATA).is_symlink() and volume.empty_dir is None:
         return  # containers may use it, and would not see a new file system
     in_memory = _in_memory(volume, kubelet_rules=sources.kubelet_rules)
     if in_memory and not path.is_mount():
-        _mount_tmpfs(path, tmpfs_size(pod, volume, sources), may_swap=not sources.kubelet_rules)
+        size = tmpfs_size(pod, volume, sources)
+        mount_tmpfs(path, [f"size={size}"] if size else [], may_swap=not sources.kubelet_rules)
     # Some programs require that /tmp is sticky. Others, such as sshd, refuse files in a directory that all can write.
     is_open = volume.empty_dir is not None or sources.kubelet_rules
     mode = (0o777 | (stat.S_ISVTX if in_memory else 0)) if is_open else 0o755
@@ -33,6 +37,14 @@ def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
         os.chown(path, -1, group)
         mode |= stat.S_ISGID
     path.chmod(mode)
+
+
+def _clear(directory: Path) -> None:
+    for entry in list(directory.iterdir()):
+        if entry.is_dir() and not entry.is_symlink():
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
 
 
 def _in_memory(volume: Volume, *, kubelet_rules: bool) -> bool:
@@ -57,8 +69,8 @@ def tmpfs_size(pod: Pod, volume: Volume, sources: Sources) -> int:
     return min(filter(None, sizes), default=0)
 
 
-def _mount_tmpfs(path: Path, size: int, *, may_swap: bool) -> None:
-    options = [f"size={size}"] if size else []
+def mount_tmpfs(path: Path, options: list[str], *, may_swap: bool) -> None:
+    """Mount the tmpfs for a volume's files. Raises OSError."""
     if not may_swap:
         try:
             kernel.mount("tmpfs", path, "tmpfs", data=",".join([*options, "noswap"]))

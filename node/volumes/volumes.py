@@ -142,8 +142,8 @@ class Volumes:
                 try:
                     if claims.is_served(volume):
                         self._served.refresh(pod, volume, surroundings)
-                    if not _has_payload(volume) or not self.path(pod, volume).exists():
-                        continue  # a later setup uses the current objects
+                    if not _has_payload(volume) or not (self.path(pod, volume) / DATA).is_symlink():
+                        continue  # a later setup mounts its tmpfs, and uses the current objects
                     if self._fill(pod, volume, surroundings):
                         changed.append(volume.name)
                 except (ConfigError, OSError) as error:
@@ -275,7 +275,7 @@ class Volumes:
                 directory /= IN_MEMORY
             directory.mkdir(parents=True, exist_ok=True)
             if in_memory and not directory.is_mount():
-                kernel.mount_tmpfs(directory, "mode=0755")
+                poddirectories.mount_tmpfs(directory, ["mode=0755"], may_swap=False)
             copy_out(top, relative, directory / name)
         return directory / name
 
