@@ -35,8 +35,9 @@ def _capabilities(service: Document) -> Document:
     add, drop = (
         [name.upper().removeprefix("CAP_") for name in service.get(key) or ()] for key in ("cap_add", "cap_drop")
     )
-    if "ALL" not in add:  # Docker adds after it drops, and Kubernetes before
-        drop = [name for name in drop if name not in add]
+    # Docker adds after it drops, and Kubernetes before. Both drop named capabilities after adding ALL.
+    outweighed = ["ALL"] if "ALL" in add else add
+    drop = [name for name in drop if name not in outweighed]
     return {key: names for key, names in (("add", add), ("drop", drop)) if names}
 
 

@@ -129,3 +129,8 @@ async def test_keys_that_an_older_agent_would_ignore_are_unsafe(version, keys):
     client.list.return_value = [Node.from_dict({"status": {"nodeInfo": {"kubeletVersion": f"v1+steersman.{version}"}}})]
     made = converted({"client": {"network_mode": "service:vpn", "pids_limit": 5}, "vpn": {}})
     assert [finding.path[-1] for finding in await _cluster.ignored_by_agents(client, made) if finding.unsafe] == keys
+
+
+def test_adding_all_capabilities_outweighs_dropping_all() -> None:
+    context = container_of({"cap_add": ["ALL"], "cap_drop": ["ALL", "NET_RAW"]})["securityContext"]
+    assert context["capabilities"] == {"add": ["ALL"], "drop": ["NET_RAW"]}
