@@ -58,7 +58,7 @@ class Response:
 
 
 async def get(request: Request, timeout_s: float | None, *, is_status_enough: bool = False) -> Response:
-    """Return the last response. With `is_status_enough`, read only the first line of a success. Raises RequestError."""
+    """Return the last response. With `is_status_enough`, read no more than a final status line. Raises RequestError."""
     deadline = None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
     for _ in range(MAX_REQUESTS):
         try:
@@ -158,7 +158,7 @@ async def _read_head(reader: _Reader, *, is_status_enough: bool) -> _Head:
             raise ValueError(f"server response headers exceeded {MAX_HEAD} bytes")
         if head is None:
             head = _status_line(line)
-            if is_status_enough and 200 <= head.status < 300:
+            if is_status_enough and head.status // 100 not in (1, 3):
                 return head
         elif line.strip(b"\r\n"):
             name, _, value = line.partition(b":")
