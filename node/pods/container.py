@@ -376,6 +376,8 @@ class ContainerWorker:
             local.stop = None
         self.pod.turns.tried(spec.name)
         self._instance = RunningInstance(self, container)
+        if adopted and local.renewing and local.stop is None:  # agents up to version 0.6.0 did not record the stop
+            self._instance.stop(None, f"Container {spec.name} will be restarted")
         return await self._instance.supervise()
 
     def renew(self, reason: str) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -17,6 +18,7 @@ from node.controlplane import fencing
 from node.controlplane.reporter import Observation, Reporter
 from node.host.isolation import FIRST_PAUSE_S
 from node.pods.checkpoint import PodRecord
+from node.pods.context import Stopping
 from node.pods.host import PodHost
 from node.pods.worker import PodWorker
 from node.runtime.background import BackgroundTasks
@@ -201,7 +203,9 @@ class PodWorkers(Mapping[str, PodWorker]):
                 if self._waiting:
                     self.follow()
                 return
-            await self._host.sleep(backoff.setup_delay(failures))
+            waiting = self._host.sleep(backoff.setup_delay(failures))
+            with suppress(Stopping):  # only the next worker can stop the containers
+                await (waiting if worker.stopping else worker.unless_stopping(waiting))
             worker = PodWorker(self._host, worker.desired, worker.document, worker.local)
             self._workers[worker.pod.uid] = worker
 

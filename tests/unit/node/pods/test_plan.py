@@ -234,3 +234,12 @@ async def test_a_pod_ends_when_its_container_exits_during_the_pre_stop_hook(node
     await node.exit("main")
     await node.time.advance(0)
     assert worker.torn_down
+
+
+async def test_a_replacement_that_an_earlier_version_began_is_completed(node: Any) -> None:
+    worker = await node.start(make_pod())
+    worker.local.containers["main"].renewing = True  # version 0.6.0 recorded no more than this
+    worker.save()
+    (worker,) = (await node.restart()).values()
+    await node.time.advance(0)
+    assert (await running(node), worker.status()["containerStatuses"][0]["restartCount"]) == ({"main"}, 1)

@@ -1,11 +1,14 @@
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
 import msgspec
 import pytest
 
+from node.controlplane.fencing import Terms
+from node.pods.group import ContainerGroup
 from node.pods.podworkers import PodWorkers
 from node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
 from tests.unit.node.conftest import settle
@@ -49,3 +52,22 @@ async def test_a_pod_waits_for_the_end_of_the_one_of_its_name_that_was_deleted_b
     assert await uids(node) == ["first"]
     await node.time.advance(4)
     assert await uids(node) == ["second"]
+
+
+async def test_a_pod_is_fenced_while_its_failed_worker_waits_to_be_replaced(
+    node: Any, workers: PodWorkers, pod: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = ContainerGroup.run
+
+    async def fail(group: ContainerGroup) -> None:
+        node.tasks.append(asyncio.ensure_future(run(group)))
+        await node.time.sleep(1)
+        raise OSError("unexpected")
+
+    monkeypatch.setattr(ContainerGroup, "run", fail)
+    await assign(node, workers, pod())
+    await node.time.advance(1)
+    assert (await uids(node), len(node.messages("FailedSync"))) == (["uid-web"], 1)
+    workers.fence(Terms(node.time.clock.monotonic() - 10_000, 40, everyone=True))
+    await node.time.advance(0)
+    assert await uids(node) == []
