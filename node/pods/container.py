@@ -13,7 +13,7 @@ from the runtime, so no exit is lost.
 A failed liveness probe, a failed hook or a stopping pod only asks the runtime to stop the container. The loop continues
 when the runtime reports the exit.
 
-`images` gets the images, `spec` builds the instance's configuration, and `instance` supervises it while it runs.
+`images` gets the images, `launch` starts an instance, and `instance` supervises it while it runs.
 """
 
 from __future__ import annotations
@@ -27,27 +27,23 @@ from dataclasses import replace
 from functools import partial
 
 from node.devices.selection import asks_for_devices
-from node.pods import envfiles, healthcheck, plan, podlogs, sharing, termination
+from node.pods import envfiles, launch, podlogs, sharing, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
-from node.pods.owners import Owner
-from node.pods.spec import container_spec as build_spec
 from node.pods.spec import key_of
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
-from steersman_common.containeroptions import IMAGE_INSPECTED, NamespaceKind, valid_options_of
+from steersman_common.containeroptions import IMAGE_INSPECTED, valid_options_of
 from steersman_common.kubelet import backoff
-from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.events import Annotations
-from steersman_common.kubelet.phase import default_waiting_state, is_sidecar
+from steersman_common.kubelet.phase import is_sidecar
 from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
-from steersman_common.newdefaults import KUBELET_RULES
 
 log = logging.getLogger(__name__)
 
@@ -266,7 +262,7 @@ class ContainerWorker:
         await self._images.prepare_volumes()
         if self._host.devices is not None and asks_for_devices(self.pod.pod):
             await self.pod.unless_stopping(self._host.devices.prepare(self.pod, spec))
-        await self._wait_for_turn()
+        await launch.wait_for_turn(self.pod, spec.name)
         if self.spec.image != spec.image:
             return await self._start()
         file_values = await envfiles.values(self)
@@ -274,76 +270,7 @@ class ContainerWorker:
             await sharing.restore_namespaces(self.pod)
         joined = await sharing.wait_for_owners(self.pod, partial(self._set_waiting, "ContainerCreating"))
         with self.pod.turns.start_of(spec.name):
-            return await self._start_from(spec, image, file_values, joined)
-
-    async def _wait_for_turn(self) -> None:
-        """Wait for the regular containers before this one. Their images are pulled at the same time."""
-        pod, name = self.pod, self.spec.name
-
-        def is_due() -> bool:
-            return not plan.is_held_back(pod.pod, pod.local, name, pod.turns.untried)
-
-        if name in pod.local.containers and not is_due() and self._host.has_default(KUBELET_RULES):
-            await pod.unless_stopping(pod.turns.wait_for(is_due))
-
-    async def _start_from(
-        self, spec: Container, image: rt.Image, file_values: FileValues, joined: dict[NamespaceKind, Owner]
-    ) -> rt.Container:
-        host, local, pod_level = self._host, self.local, self.pod.pod.spec.resources
-        local.healthcheck = healthcheck.resolve(options_for(self.pod.pod, spec), spec, image.healthcheck)
-        local.health = "Starting" if local.healthcheck is not None else ""
-        is_restart = self._consumed
-        if is_restart:
-            local.attempt += 1
-        try:
-            assert self.pod.sandbox is not None
-            building = host.in_thread(
-                build_spec,
-                host,
-                self.pod.pod,
-                self.pod.local,
-                self.pod.sandbox,
-                spec,
-                local.attempt,
-                image,
-                file_values,
-            )
-            container_spec = await self.pod.unless_stopping(building)
-            if joined:
-                joining = host.in_thread(sharing.joined_spec, self.pod, container_spec, joined)
-                container_spec = await self.pod.unless_stopping(joining)
-        except BaseException:
-            local.attempt -= is_restart
-            raise
-        if is_restart:
-            local.restart_count += 1
-            local.is_restart_pending = True
-        else:
-            for reason, message in container_spec.warnings:
-                self.event(reason, message, warning=True)
-        if isinstance(local.state, Terminated):
-            local.last = local.state
-        local.state = default_waiting_state(self.pod.pod)
-        local.applied, local.applied_pod_level = spec.resources, pod_level
-        local.probed_at_pod_ip = True
-        self.pod.changed()  # the attempt is on disk before the instance exists
-        async with host.starts:
-            if self.pod.stopping:
-                raise Stopping
-            began = host.clock.monotonic()
-            try:
-                container = await host.runtime.start_container(container_spec)
-            except rt.RuntimeFailure as error:
-                if error.reason == rt.RUN_CONTAINER_ERROR:  # the container was created, and its process failed
-                    local.image, local.image_id = image.name, image.repo_digest
-                    self.event("Created", f"Created container: {spec.name}")
-                raise
-        host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
-        if is_restart:
-            host.metrics.restarts.inc()
-        self.event("Created", f"Created container: {spec.name}")
-        self.event("Started", f"Started container {spec.name}")
-        return container
+            return await launch.start_instance(self, spec, image, file_values, joined, is_restart=self._consumed)
 
     def _report_volumes(self, image: rt.Image) -> None:
         """Record an exit whose message lists the image's VOLUME directories."""

@@ -1,0 +1,88 @@
+"""Starts one instance of a container whose images are present, and records the attempt before the instance exists."""
+
+from __future__ import annotations
+
+from node.pods import healthcheck, plan, sharing
+from node.pods.context import ContainerContext, PodContext, Stopping
+from node.pods.owners import Owner
+from node.pods.spec import container_spec
+from node.runtime import interface as rt
+from steersman.types.core import Container
+from steersman_common.containeroptions import NamespaceKind
+from steersman_common.kubelet.environment import FileValues
+from steersman_common.kubelet.phase import default_waiting_state
+from steersman_common.kubelet.resolution import options_for
+from steersman_common.kubelet.state import Terminated
+from steersman_common.newdefaults import KUBELET_RULES
+
+
+async def wait_for_turn(pod: PodContext, name: str) -> None:
+    """Wait for the regular containers before this one. Their images are pulled at the same time."""
+
+    def is_due() -> bool:
+        return not plan.is_held_back(pod.pod, pod.local, name, pod.turns.untried)
+
+    if name in pod.local.containers and not is_due() and pod.host.has_default(KUBELET_RULES):
+        await pod.unless_stopping(pod.turns.wait_for(is_due))
+
+
+async def start_instance(
+    worker: ContainerContext,
+    spec: Container,
+    image: rt.Image,
+    file_values: FileValues,
+    joined: dict[NamespaceKind, Owner],
+    *,
+    is_restart: bool,
+) -> rt.Container:
+    """Make one attempt. A restart takes the next attempt number.
+
+    Raises Stopping, RuntimeFailure, ConfigError or VolumeError.
+    """
+    pod, local = worker.pod, worker.local
+    host, pod_level = pod.host, pod.pod.spec.resources
+    local.healthcheck = healthcheck.resolve(options_for(pod.pod, spec), spec, image.healthcheck)
+    local.health = "Starting" if local.healthcheck is not None else ""
+    if is_restart:
+        local.attempt += 1
+    try:
+        assert pod.sandbox is not None
+        building = host.in_thread(
+            container_spec, host, pod.pod, pod.local, pod.sandbox, spec, local.attempt, image, file_values
+        )
+        built = await pod.unless_stopping(building)
+        if joined:
+            joining = host.in_thread(sharing.joined_spec, pod, built, joined)
+            built = await pod.unless_stopping(joining)
+    except BaseException:
+        local.attempt -= is_restart
+        raise
+    if is_restart:
+        local.restart_count += 1
+        local.is_restart_pending = True
+    else:
+        for reason, message in built.warnings:
+            worker.event(reason, message, warning=True)
+    if isinstance(local.state, Terminated):
+        local.last = local.state
+    local.state = default_waiting_state(pod.pod)
+    local.applied, local.applied_pod_level = spec.resources, pod_level
+    local.probed_at_pod_ip = True
+    pod.changed()  # the attempt is on disk before the instance exists
+    async with host.starts:
+        if pod.stopping:
+            raise Stopping
+        began = host.clock.monotonic()
+        try:
+            container = await host.runtime.start_container(built)
+        except rt.RuntimeFailure as error:
+            if error.reason == rt.RUN_CONTAINER_ERROR:  # the container was created, and its process failed
+                local.image, local.image_id = image.name, image.repo_digest
+                worker.event("Created", f"Created container: {spec.name}")
+            raise
+    host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
+    if is_restart:
+        host.metrics.restarts.inc()
+    worker.event("Created", f"Created container: {spec.name}")
+    worker.event("Started", f"Started container {spec.name}")
+    return container
