@@ -55,6 +55,15 @@ def _switch_to(directory: Path, files: Payload, version: str, group: int | None)
     (directory / DATA_NEW).rename(directory / DATA)
 
 
+def remove_payload(directory: Path) -> None:
+    """Delete all that `write_payload` and `mountpoints` have put into a directory."""
+    for entry in list(directory.iterdir()):
+        if entry.is_dir() and not entry.is_symlink():
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
+
+
 def publish(directory: Path, below: Path = Path()) -> None:
     """Link the files of the current version into a volume's root, and remove the links of deleted files.
 

@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 import stat
 from pathlib import Path
 
 from node.host import mounts as kernel
-from node.volumes.atomicwriter import DATA
+from node.volumes.atomicwriter import DATA, remove_payload
 from steersman import quantity
 from steersman.types.core import Pod, Volume
 from steersman_common.kubelet.payload import group_of
@@ -23,7 +22,8 @@ from steersman_common.podresources import enforced_limits
 def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     """Give a volume's directory its file system, mode and group. Idempotent. Raises OSError."""
     if volume.empty_dir is None and _in_memory(volume, kubelet_rules=False) and not path.is_mount():
-        _clear(path)  # after a reboot, agents up to version 0.6.0 could write a Secret before they mounted its tmpfs
+        # After a reboot, agents up to version 0.6.0 could write a Secret before they mounted its tmpfs.
+        remove_payload(path)
     if (path / DATA).is_symlink() and volume.empty_dir is None:
         return  # containers may use it, and would not see a new file system
     in_memory = _in_memory(volume, kubelet_rules=sources.kubelet_rules)
@@ -37,14 +37,6 @@ def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
         os.chown(path, -1, group)
         mode |= stat.S_ISGID
     path.chmod(mode)
-
-
-def _clear(directory: Path) -> None:
-    for entry in list(directory.iterdir()):
-        if entry.is_dir() and not entry.is_symlink():
-            shutil.rmtree(entry)
-        else:
-            entry.unlink()
 
 
 def _in_memory(volume: Volume, *, kubelet_rules: bool) -> bool:
