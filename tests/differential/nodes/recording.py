@@ -16,7 +16,7 @@ from tests.differential.nodes.clusters import SPECS, Node
 
 POLL_S = 1
 PATIENCE_S = 120  # for one stage; a pod that never settles is recorded as it is then
-FINISHED_QUIET_S = 2  # for the last statuses and events
+FINISHED_QUIET_S = 3  # for the last statuses and events
 BLOCKED_QUIET_S = 8  # for a viewer that reports why it cannot start, since the kubelet retries some steps
 ACTOR_QUIET_S = 16  # longer than any sleep, series of probes or grace period in rows/actors.yaml
 STATUS_LISTS = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
@@ -163,6 +163,9 @@ class _Recorder:
         if is_running and not self._case.is_actor:
             return True
         reasons = {container["state"].get("waiting", {}).get("reason") for container in containers}
+        is_initialized = all("terminated" in init["state"] for init in status.get("initContainerStatuses", ()))
+        if "PodInitializing" in reasons and is_initialized and not is_running:
+            return True  # the kubelet reports an error of the first container only at its next attempt
         if "ContainerCreating" in reasons or not is_running:
             return not any(event["type"] == "Warning" for event in self._events())
         return False
