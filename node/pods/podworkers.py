@@ -206,8 +206,10 @@ class PodWorkers(Mapping[str, PodWorker]):
             waiting = self._host.sleep(backoff.setup_delay(failures))
             with suppress(Stopping):  # only the next worker can stop the containers
                 await (waiting if worker.stopping else worker.unless_stopping(waiting))
-            worker = PodWorker(self._host, worker.desired, worker.document, worker.local)
+            failed_worker, worker = worker, PodWorker(self._host, worker.desired, worker.document, worker.local)
             self._workers[worker.pod.uid] = worker
+            if failed_worker.torn_down:  # it has dropped the record of the stop, and the pod must not start again
+                worker.stop(0.0)
 
     def _forget_if_gone(self, worker: PodWorker) -> None:
         """Remove a pod's worker, checkpoint and logs, once the pod is torn down and has left the API."""
