@@ -26,6 +26,7 @@ DOCUMENT_TESTS: Final = (
     "tests/unit/node/status/test_fields.py",
     "tests/unit/source/test_advice.py",
     "tests/unit/test_differential.py",
+    "tests/unit/test_differential_nodes.py",
     "tests/unit/test_differential_scheduling.py",
     "tests/unit/test_promises.py",
     "tests/unit/test_reference.py",
