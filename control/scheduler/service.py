@@ -337,7 +337,16 @@ class Scheduler:
             self._nominated[pod.uid] = (pod, preemption.node)
             for victim in preemption.victims:  # mark them as terminating before the watch reports it
                 self.nodes.place(replace(victim, deleting=True, revision=0), preemption.node)
+        node = preemption.node if preemption is not None else decision.node
+        if node and node != nominated_node:
+            self._retry_displaced(pod, node)
         return decision, preemption
+
+    def _retry_displaced(self, pod: PodInfo, node: str) -> None:
+        """Retry the less important pods that wait for a node, because `pod` may have taken their place."""
+        for other, nominated_node in self._nominated.values():
+            if nominated_node == node and other.priority < pod.priority:
+                self.queue.wake(other.uid)
 
     def _can_keep_reservation(self, pod: PodInfo, row: int) -> bool:
         """Whether a pod can keep the node for which its volumes were bound.

@@ -238,6 +238,18 @@ async def test_a_victim_is_marked_and_deleted_and_its_place_is_kept(cluster):
     assert cluster.get("intruder").spec.node_name == "a"
 
 
+async def test_a_pod_loses_its_nomination_to_a_more_important_one(cluster):
+    await cluster.add("victim", node="a")
+    await cluster.add("p", priorityClassName="system-cluster-critical")
+    await cluster.round()
+    await cluster.round(60)
+    assert cluster.get("p").status.nominated_node_name == "a"
+    await cluster.add("more-important", **IMPORTANT)
+    await cluster.round()
+    await cluster.round(60)
+    assert [cluster.get(name).status.nominated_node_name for name in ("p", "more-important")] == ["", "a"]
+
+
 async def test_a_failed_eviction_is_tried_again(cluster):
     await cluster.add("victim", node="a")
     await cluster.add("p", **IMPORTANT)
