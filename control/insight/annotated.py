@@ -109,12 +109,16 @@ def _own_endpoints(pod: Object) -> set[_Endpoint]:
 
 
 def _backends(endpoints: Object, pods: ByName) -> Iterator[tuple[Object, int]]:
-    """Yield the pods and ports that an Endpoints object lists, whether or not they are ready."""
+    """Yield the pods and ports that an Endpoints object lists, whether or not they are ready.
+
+    Pods of other namespaces are left out. Whoever may write Endpoints could otherwise hide or rename their targets.
+    """
     for subset in endpoints.get("subsets") or ():
         for address in (*(subset.get("addresses") or ()), *(subset.get("notReadyAddresses") or ())):
             target = address.get("targetRef") or {}
             pod = pods.get((target.get("namespace", ""), target.get("name", "")))
-            if pod is not None and target.get("kind") == "Pod":
+            is_own = target.get("namespace") == endpoints["metadata"]["namespace"]
+            if pod is not None and target.get("kind") == "Pod" and is_own:
                 yield from ((pod, port["port"]) for port in subset.get("ports") or ())
 
 

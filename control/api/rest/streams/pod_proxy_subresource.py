@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from typing import Final
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urljoin, urlsplit
 
 import aiohttp
 from aiohttp import web
@@ -42,6 +43,7 @@ HOP_BY_HOP: Final = frozenset(
     )
 )
 STRIPPED_HEADERS: Final = ("authorization", "content-length", "host")
+SCRAPE_HEADER: Final = "X-Prometheus-Scrape-Timeout-Seconds"  # Prometheus sends it with every scrape
 
 Dial = Callable[[str, str, int], Awaitable[Duplex]]  # namespace, pod, port; raises ApiError
 
@@ -245,11 +247,26 @@ async def _relay_response(request: web.Request, upstream: aiohttp.ClientResponse
 
 
 def _relocated(request: web.Request, location: str, path: str) -> str:
-    """Add the proxy's path to a redirect whose location is an absolute path."""
+    """Add the proxy's path to a redirect whose location is an absolute path. Raises ApiError 503."""
+    if SCRAPE_HEADER in request.headers:
+        return _proxy_path(request, path) + _within_pod(request, location, path)
     parts = urlsplit(location)
     if parts.scheme or parts.netloc or not location.startswith("/"):
         return location
     return _proxy_path(request, path) + location
+
+
+def _within_pod(request: web.Request, location: str, path: str) -> str:
+    """Return the pod's own path and query that a scrape is redirected to. Raises ApiError 503 for any other place.
+
+    Prometheus follows a redirect with its credentials, and stores what it finds under the pod's namespace. The users of
+    that namespace could then read other namespaces' metrics through the metrics APIs.
+    """
+    with suppress(ValueError):
+        target = urlsplit(urljoin(f"https://{request.host}/{path}", location))
+        if target.netloc == request.host and ".." not in unquote(target.path).split("/"):
+            return f"{target.path or '/'}?{target.query}".removesuffix("?")
+    raise unavailable("the pod redirects the scrape to another server: serve the metrics from the pod", retry_after=0)
 
 
 def _proxy_path(request: web.Request, path: str) -> str:

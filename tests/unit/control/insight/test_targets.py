@@ -255,3 +255,21 @@ def test_an_annotated_pod_takes_the_place_of_its_annotated_service() -> None:
     objects = Objects({"Pod": [pod], "Service": [SERVICE], "Endpoints": [endpoints]})
     assert {group["labels"]["__meta_steersman_scraped_service_name"] for group in groups("pod", objects)} == {"web"}
     assert groups("endpoints", objects)[0]["labels"]["__meta_steersman_scraped_elsewhere"] == "true"
+
+
+@pytest.mark.parametrize("annotations", [{}, {"prometheus.io/scrape": "true", "prometheus.io/port": "8080"}])
+def test_a_service_of_another_namespace_neither_hides_nor_renames_a_pods_target(annotations: dict[str, str]) -> None:
+    pod = {**POD, "metadata": {**POD["metadata"], "annotations": annotations}}
+    address = {"ip": "10.244.0.9", "targetRef": {"kind": "Pod", "namespace": "shop", "name": "web-1"}}
+    subsets = [{"addresses": [address], "ports": [{"port": 8080}]}]
+    foreign = {**SERVICE, "metadata": {**SERVICE["metadata"], "namespace": "other", "name": "a"}}
+
+    def scraped(*services: dict) -> list:
+        endpoints = [{"metadata": service["metadata"], "subsets": subsets} for service in services]
+        objects = Objects({"Pod": [pod], "Service": services, "Endpoints": endpoints})
+        targets = (*groups("pod", objects), *groups("endpoints", objects))
+        asked_for = [group for group in targets if "__meta_steersman_scraped_elsewhere" not in group["labels"]]
+        # The job `services` drops the targets for ports that the Endpoints do not list.
+        return [group for group in asked_for if group["targets"] == ["10.244.0.9:8080"]]
+
+    assert scraped(SERVICE, foreign) == scraped(SERVICE)
