@@ -376,12 +376,20 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
                         value = await sources.external(namespace, source.metric.name, _metric_selector(source))
                         return Measurement(value=value, pods=pod_infos)
         except steps.StepError as error:
-            return Measurement(problem=str(error), pods=pod_infos, step=error.step)
+            return Measurement(problem=_step_problem(error, metric, pods), pods=pod_infos, step=error.step)
         except UnusableMetricError as error:
             return Measurement(problem=str(error), pods=pod_infos)
         except TimeoutError:
             return Measurement(problem=f"the metric query timed out after {MEASURE_S:g} s")
         return Measurement(problem=f"unknown metric source type {metric.type!r}")
+
+
+def _step_problem(error: steps.StepError, metric: MetricSpec, pods: Sequence[Pod]) -> str:
+    """Prometheus cannot tell a pod that lacks the annotation from one that it has not discovered yet."""
+    is_annotated = any(pod.metadata.annotations.get(steps.SCRAPE) == "true" for pod in pods)
+    if error.step is steps.Step.NOT_SCRAPED and metric.type == "Pods" and is_annotated:
+        return f"the pods have the annotation {steps.SCRAPE}, but Prometheus has not scraped them yet"
+    return str(error)
 
 
 def _metric_selector(source: Any) -> Selector | None:

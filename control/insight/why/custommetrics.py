@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
-from control.autoscale.steps import Step
+from control.autoscale.steps import SCRAPE, Step
 from control.controllers.workloads.podautoscaler import kind_of
 from control.insight.why import pods
-from control.insight.why.explanation import Explanation, label, waiting, wrong
+from control.insight.why.explanation import Explanation, context, label, waiting, wrong
 from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import View
 from steersman.types import Pod, Service
@@ -16,7 +17,6 @@ from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 from steersman_common import prometheusconnection
 
-SCRAPE: Final = "prometheus.io/scrape"
 FIRST_SCRAPE_S: Final = 90.0  # how long Prometheus may take to discover and scrape a new pod
 
 
@@ -32,7 +32,7 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
             return wrong(state, cause, f"correct Prometheus' URL, which is the key url of Secret {secret} by default")
         case Step.UNREACHABLE:
             text = "check that Prometheus is running, and that its URL and login are right"
-            return wrong(state, cause, advise(text, "steer monitoring status"))
+            return _with_error_below(wrong(state, cause, advise(text, "steer monitoring status")))
         case Step.NOT_SCRAPED | Step.SCRAPE_FAILS:
             return _not_scraped(view, autoscaler, failed, state)
         case Step.NO_SUCH_NAME:
@@ -46,6 +46,12 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
         case Step.EMPTY_RULE:
             return wrong(state, cause, "check the rule's query, and that Prometheus scrapes the series that it reads")
     return wrong(state, cause, Fix("correct the metric's selector, or its rule in --autoscaler-metrics", own))
+
+
+def _with_error_below(problem: Explanation) -> Explanation:
+    """Prometheus' URL and the error that follows it are often too long for one sentence."""
+    cause, _, error = problem.cause.partition(": ")
+    return replace(problem, cause=cause, details=(context(error),)) if error else problem
 
 
 def _not_scraped(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, state: str) -> Explanation:

@@ -157,3 +157,20 @@ def test_an_api_service_without_endpoints_leads_to_its_pods_and_to_the_built_in_
     assert "no pod in namespace default matches the selector a=b" in answer.cause
     assert answer.fix.endswith("to get the built-in API back")
     assert answer.command == "steer why service/adapter -n default"
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        'no endpoints available for service "prometheus"',
+        "node worker-2.example.com, which runs the pod prometheus-6d9f8c7b54-x2x7k, is not connected to the control plane",
+    ],
+)
+def test_prometheus_outage_is_told_whole_and_once(reason):
+    message = f"cannot query Prometheus at http://prometheus.steersman-monitoring.svc:9090: {reason}"
+    inactive = ("ScalingActive", "False", "FailedGetPodsMetric", "some words")
+    failed = (CONDITION, "False", Step.UNREACHABLE.value, message)
+    answer = ask(autoscaled(inactive, failed, metrics=[ORDERS]))
+    shown = " ".join((answer.cause, *(detail.text for detail in answer.details)))
+    assert "…" not in shown
+    assert (shown.count("cannot query"), shown.count(reason)) == (1, 1)
