@@ -23,7 +23,7 @@ from steersman_cli.framework.output import format_option, print_line, print_outc
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 
-NOT_INSTALLED: Final = "Grafana is not installed in this cluster. Run `steer monitoring install`."
+NOT_INSTALLED: Final = "Monitoring is not installed in this cluster. Run `steer monitoring install`."
 PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting and a new pod
 
 
@@ -121,7 +121,8 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
             _warn(warning)
         current = await installation.wait(client, timeout, _progress)
         if current is not None and chosen.notifications != installed.notifications:
-            await _revert_if_refused(client, current, replace(chosen, notifications=installed.notifications))
+            earlier = replace(chosen, notifications=installed.notifications)
+            await _revert_if_refused(client, current, earlier, timeout)
         if current is None or not current.ready:
             return current
         return await _verify(session, client, chosen, current)
@@ -148,14 +149,18 @@ async def _say_what_is_kept(client: AsyncClient, installed: Settings, chosen: Se
         )
 
 
-async def _revert_if_refused(client: AsyncClient, current: Status, earlier: Settings) -> None:
+async def _revert_if_refused(client: AsyncClient, current: Status, earlier: Settings, timeout: float | None) -> None:
     """Only Alertmanager can check its configuration. If it refuses the new one, the earlier receivers must work again."""
-    for part in current.parts:
-        if part.alertmanager_crash:
-            await installation.install(client, earlier)
-            raise click.ClickException(
-                f"the earlier notification settings were put back, because {part.alertmanager_crash}"
-            )
+    crash = next((part.alertmanager_crash for part in current.parts if part.alertmanager_crash), "")
+    if not crash:
+        return
+    _progress("Alertmanager does not start: putting the earlier notification settings back")
+    await installation.install(client, earlier)
+    reverted = await installation.wait(client, timeout, _progress)
+    outcome = [NOT_INSTALLED] if reverted is None else reverted.problems() or ["Monitoring runs again."]
+    raise click.ClickException(
+        "\n".join((f"the earlier notification settings were put back, because {crash}", *outcome))
+    )
 
 
 async def _verify(session: Session, client: AsyncClient, settings: Settings, current: Status) -> Status:

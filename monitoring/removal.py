@@ -12,6 +12,7 @@ from monitoring.settings import NAMESPACE
 from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman_common.notfound import or_none
+from steersman_common.trash import RESTORE_ADVICE
 
 CLAIM: Final = "PersistentVolumeClaim"
 PASSWORD: Final = Key("Secret", "grafana")  # Grafana's volume has a copy, so the two stay or go together
@@ -66,7 +67,8 @@ async def delete_installed(client: AsyncClient, keys: Iterable[Key], outcome: Ou
             continue
         if result := await or_none(client.delete(key.kind, key.name, NAMESPACE, uid=document["metadata"]["uid"])):
             outcome.deleted.append(str(key))
-            outcome.warnings += result.warnings
+            # The command that restores a claim needs its namespace, which may go too.
+            outcome.warnings += [warning.partition(f". {RESTORE_ADVICE}")[0] for warning in result.warnings]
 
 
 async def uninstall(client: AsyncClient, *, delete_data: bool) -> Outcome:

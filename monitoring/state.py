@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import base64
+import json
+import re
 from dataclasses import asdict, dataclass, field, replace
 from typing import Final
 from urllib.parse import urlsplit
@@ -96,10 +98,13 @@ class Status:
             **parts,
         }
 
+    def problems(self) -> list[str]:
+        """Return a line for each part that is not ready."""
+        return [f"{part.name.title()} is not ready: {part.problem}" for part in self.parts if not part.ready]
+
     def lines(self) -> list[str]:
         """Return the status as lines of text."""
-        lines = [f"{part.name.title()} is not ready: {part.problem}" for part in self.parts if not part.ready]
-        lines += [self.autoscaler.line(), *self._notification_lines()]
+        lines = [*self.problems(), self.autoscaler.line(), *self._notification_lines()]
         if not self.password:
             return lines
         forward = f"steer port-forward -n {NAMESPACE} service/grafana {PORT}"
@@ -250,7 +255,17 @@ def _crash(container: ContainerStatus) -> str:
         return ""
     lines = (last_run.message or "").strip().splitlines() or [last_run.reason]
     errors = [line for line in lines if '"level":"error"' in line.lower()]  # Alertmanager logs on after an error
-    return f"{container.name} keeps exiting with code {last_run.exit_code}: {(errors or lines)[-1]}"
+    return f"{container.name} keeps exiting with code {last_run.exit_code}: {_logged_error((errors or lines)[-1])}"
+
+
+def _logged_error(line: str) -> str:
+    """Return the error in a line of Alertmanager's log. Its line numbers are not those of the user's file, so they go."""
+    try:
+        error = str(json.loads(line)["err"])
+    except (ValueError, KeyError, TypeError):
+        return line
+    reasons = error.removeprefix("yaml: unmarshal errors:").strip().splitlines()
+    return "; ".join(re.sub(r"^(yaml: )?line \d+: ", "", reason.strip()) for reason in reasons)
 
 
 async def _downloading(client: AsyncClient, pod: Pod) -> str:

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 GROUP: Final = "storage.steersman.io"
 PERIOD: Final = "steersman.io/trash-period"  # annotation of a PersistentVolume, a StorageClass or SETTINGS_NAMESPACE
 SETTINGS_NAMESPACE: Final = "kube-system"
+RESTORE_ADVICE: Final = "To get it in a second claim, run"
 DEFAULT_PERIOD: Final = "72h"
 # Annotation of a PersistentVolume: the UID of its claim's namespace.
 NAMESPACE_UID: Final = "steersman.io/namespace-uid"
@@ -182,7 +183,7 @@ def _is_low_on_space(volume: PersistentVolume, node: Node | None) -> bool:
 
 def restore_advice(volume: str, claim: str, namespace: str | None) -> str:
     """Say how to get a trashed volume's data while its claim's name is taken."""
-    return f"To get it in a second claim, run `{restore_command(volume, claim, namespace)}`"
+    return f"{RESTORE_ADVICE} `{restore_command(volume, claim, namespace)}`"
 
 
 def restore_command(volume: str, claim: str, namespace: str | None) -> str:

@@ -9,7 +9,7 @@ The test alert goes to a copy of each integration. Alertmanager's log names the 
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import yaml
@@ -80,6 +80,8 @@ def render(notifications: Notifications) -> str:
         if destination.is_heartbeat:
             config["receivers"].append({"name": HEARTBEAT, integration.key: [integration.config]})
         copy = {**integration.config, "send_resolved": False}
+        if integration.kind == "slack":
+            copy["color"] = "good"  # a firing alert is red by default
         config["receivers"].append({"name": destination.test_receiver, integration.key: [copy]})
         tests.append({"receiver": destination.test_receiver, "continue": True})
     own_routes = config["route"].get("routes") or []
@@ -96,6 +98,7 @@ def destinations(notifications: Notifications) -> list[Destination]:
             if notifications.own_config:
                 description = f"{receiver['name']} ({description})"
             listed.append(Destination(description, integration, f"{PREFIX}test-{len(listed)}"))
+    listed = _numbered(listed)
     if notifications.heartbeat_url:
         integration = receivers.heartbeat(notifications.heartbeat_url)
         listed.append(Destination(integration.describe(), integration, f"{PREFIX}test-heartbeat", is_heartbeat=True))
@@ -108,6 +111,18 @@ def alerting(address: str = f"127.0.0.1:{PORT}") -> Config:
     The label has no effect. It tells this entry from one that a user has added.
     """
     return {"alertmanagers": [{"static_configs": [{"targets": [address], "labels": {"installed_by": "steer"}}]}]}
+
+
+def _numbered(listed: list[Destination]) -> list[Destination]:
+    """Number the destinations that have the same description. What tells their URLs apart is a credential."""
+    descriptions = [destination.description for destination in listed]
+    numbered = []
+    for index, destination in enumerate(listed):
+        description = destination.description
+        if descriptions.count(description) > 1:
+            description += f" #{descriptions[: index + 1].count(description)}"
+        numbered.append(replace(destination, description=description))
+    return numbered
 
 
 def _base(notifications: Notifications) -> Config:
@@ -147,6 +162,8 @@ def _outage_route() -> Config:
         "group_by": ["alertname", "object"],
         "group_wait": "1s",
         "group_interval": "30s",
+        # If an outage ends while Prometheus is down, Alertmanager takes the next one for the same, until this time is over.
+        "repeat_interval": "30m",
     }
 
 

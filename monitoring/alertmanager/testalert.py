@@ -69,7 +69,6 @@ def _alert(sender: str) -> dict[str, Any]:
             "alertname": configuration.TEST_ALERT,
             "severity": "none",
             "object": "cluster",
-            "command": "steer why",
             "test": SystemEntropy().token(12),
         },
         "annotations": {

@@ -377,7 +377,7 @@ groups:
           summary: "Node {{ $labels.node }} is not Ready"
           description: >-
             Its pods are replaced on other nodes if there is capacity. Run `steer describe node {{ $labels.node }}`, and check
-            the host and its steer-node log. If the host is permanently lost, run `steer delete node {{ $labels.node }}`.
+            the host and its steer-node log. If the host is permanently lost, run `steer node recover {{ $labels.node }}`.
 
       - alert: SteersmanNodeDiskFillingUp
         expr: node_path:disk_used:ratio > 0.85

@@ -105,10 +105,13 @@ class Alertmanager:
 
 
 @asynccontextmanager
-async def alertmanager(directory: Path, notifications: Notifications) -> AsyncIterator[Alertmanager]:
+async def alertmanager(
+    directory: Path, notifications: Notifications, half_hour: str = "30m"
+) -> AsyncIterator[Alertmanager]:
     """Run Alertmanager with an installation's flags. It waits a second where it would wait 10 or 30."""
     text = configuration.render(notifications).replace("group_wait: 10s", "group_wait: 1s")
     text = re.sub(r"(group_wait: 1s\n +group_interval:) 30s", r"\1 1s", text)
+    text = text.replace("repeat_interval: 30m", f"repeat_interval: {half_hour}")
     (directory / "alertmanager.yml").write_text(text)
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

@@ -153,3 +153,24 @@ async def test_a_mail_server_that_hangs_does_not_hold_back_other_receivers(tmp_p
         await until(lambda: len(got.posts["/hook"]) == 2)
         got.hang_up()
     assert seen(got.posts["/hook"]) == [("firing", "node/node-1"), ("resolved", "node/node-1")]
+
+
+async def test_the_test_message_is_green_in_slack_and_advises_nothing(tmp_path):
+    async with inbox() as got, alertmanager(tmp_path, Notifications((f"slack+{got.url}/slack",))) as server:
+        await server.test()
+        await server.post(alert())
+        await until(lambda: len(got.posts["/slack"]) == 2)
+    test, outage = (post["attachments"][0] for post in got.posts["/slack"])
+    assert (test["color"], outage["color"]) == ("good", "danger")
+    assert "steer why" not in test["text"]
+
+
+async def test_an_outage_is_reported_within_half_an_hour_although_the_last_one_had_no_end(tmp_path):
+    """Half an hour lasts a second here. Alertmanager takes the second outage for the first."""
+    async with inbox() as got:
+        for _ in range(2):
+            async with alertmanager(tmp_path, Notifications((f"{got.url}/hook",)), half_hour="1s") as server:
+                got.posts.clear()
+                await server.post(alert())
+                await until(lambda: got.posts["/hook"])
+    assert seen(got.posts["/hook"])[0] == ("firing", "node/node-1")

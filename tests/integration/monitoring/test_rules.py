@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
+from steersman_common.noderecovery import recover_command
 from tests.integration.monitoring.cases import CASES, alerts
 from tests.integration.monitoring.promtool import check, expect, scenario
 
@@ -55,3 +56,8 @@ def test_an_alert_fires_when_it_should_and_only_then(tmp_path: Path, rule: dict[
 
 def seconds(after_minutes: float) -> str:
     return f"{round(after_minutes * 60)}s"
+
+
+def test_a_dead_nodes_alert_has_the_remedy_of_steer_why() -> None:
+    (rule,) = (rule for rule in alerts() if rule["alert"] == "KubeNodeNotReady")
+    assert f"`{recover_command('NODE')}`" in rule["annotations"]["description"].replace("{{ $labels.node }}", "NODE")

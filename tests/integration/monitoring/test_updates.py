@@ -13,7 +13,7 @@ from monitoring.alertmanager.receivers import NotificationError
 from monitoring.manifests import NAMESPACE, Settings
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Pod
-from steersman_common import prometheusconnection
+from steersman_common import localvolumes, prometheusconnection
 
 NOTIFIED = Settings(
     notifications=Notifications(("https://me:hunter2@hooks.test/T0KEN-12345",), "https://beat.test/UUID")
@@ -182,8 +182,12 @@ async def test_uninstall_keeps_the_data_and_the_password_for_the_next_installati
 @pytest.mark.slow
 async def test_delete_data_removes_the_namespace(cluster):
     await install(cluster, NOTIFIED)
-    await uninstall(cluster, delete_data=True)
+    for name in names(cluster, "persistentvolumes", ""):  # simulated nodes report no data
+        cluster.client.patch("persistentvolumes", name, {"metadata": {"annotations": {localvolumes.LAYOUT: "1"}}})
+    outcome = await uninstall(cluster, delete_data=True)
     assert NAMESPACE not in names(cluster, "namespaces", "")
+    assert len(outcome.warnings) == 2, "each claim's warning says where its data goes"
+    assert not any(NAMESPACE in warning or "second claim" in warning for warning in outcome.warnings)
     assert (await uninstall(cluster, delete_data=True)).lines() == ["Monitoring is not installed."]
 
 

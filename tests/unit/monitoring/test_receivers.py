@@ -2,7 +2,7 @@
 
 import pytest
 
-from monitoring.alertmanager import receivers, secrecy
+from monitoring.alertmanager import configuration, receivers, secrecy
 from monitoring.alertmanager.configuration import Notifications
 from monitoring.alertmanager.receivers import NotificationError
 from monitoring.options import choose_notifications
@@ -92,3 +92,14 @@ def test_an_answer_that_quotes_a_key_of_an_own_configuration_is_redacted():
     assert (
         secrecy.redact(answer, Notifications(own_config=OWN)) == 'Post "https://events.test": 400: invalid key <hidden>'
     )
+
+
+def test_receivers_on_one_host_are_numbered_in_the_given_order():
+    urls = ("https://a.test/hunter2", "https://b.test/hunter2", "https://a.test/hunter3")
+    titles = [entry.title for entry in configuration.destinations(Notifications(urls, "https://a.test/beat"))]
+    assert titles == [
+        "webhook at a.test #1",
+        "webhook at b.test",
+        "webhook at a.test #2",
+        "heartbeat (webhook at a.test)",
+    ]
