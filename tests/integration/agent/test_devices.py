@@ -120,7 +120,7 @@ async def test_a_container_gets_the_preferred_devices_and_all_their_settings(nod
     await node.plane.run_pod("user", annotations={"cdi.k8s.io/own": "example.com/widget=a"}, containers=[main])
     spec = await node.spec("user")
     assert plugin.calls == [("Allocate", ["b", "c"]), ("PreStartContainer", ["b", "c"])]
-    assert (spec.command, dict(spec.env)["MODE"]) == (("use", "b,c"), "pod")
+    assert (spec.argv, dict(spec.env)["MODE"]) == (("use", "b,c"), "pod")
     assert Mount("/opt/lib", "/lib/widget", read_only=True) in spec.mounts
     assert spec.devices == (Device("/dev/zero", "/dev/w", permissions="rw"),)
     assert spec.cdi_devices == ("example.com/widget=b", "example.com/widget=c")

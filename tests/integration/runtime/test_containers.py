@@ -203,4 +203,4 @@ async def test_a_terminal_gives_one_stream(bench):
     container = await bench.ended("sh", "-c", "tty; echo bad >&2", tty=True)
     lines = [line async for line in bench.runtime.logs(container.log_path)]
     assert {line.stream for line in lines} == {"stdout"}
-    assert b"".join(line.text for line in lines) == b"/dev/pts/0\r\nbad\r\n"
+    assert b"".join(line.text for line in lines) == b"/dev/pts/0\nbad\n"
