@@ -53,3 +53,11 @@
   retries: 30
   delay: 1
   when: not ansible_check_mode
+
+# A run that was interrupted before the restart has left a configuration that Alertmanager has not read.
+- name: Reload Alertmanager's configuration
+  ansible.builtin.uri:
+    url: "http://{{ monitoring_plan.alertmanager_address }}/-/reload"
+    method: POST
+    use_proxy: false
+  when: not ansible_check_mode and monitoring_alertmanager is not changed
