@@ -153,17 +153,21 @@ async def test_the_data_of_a_failed_pull_can_be_discarded(bench, mock):
 
 @pytest.mark.parametrize("stage", ["downloading", "unpacking"])
 async def test_a_pull_that_runs_out_of_space_leaves_nothing(bench, mock, containerd, stage):
-    name, layers = mock.add(f"too-large-{stage}", noisy_image(f"too-large-{stage}")), set(containerd.layers())
+    def snapshots():
+        """Committed ones too, because a small layer can be unpacked between two checks."""
+        return {line.split()[0] for line in containerd.ctr("snapshots", "ls").stdout.splitlines()}
+
+    name, before = mock.add(f"too-large-{stage}", noisy_image(f"too-large-{stage}")), snapshots()
 
     def check(pending):
-        if pending > 100_000 if stage == "downloading" else set(containerd.layers()) - layers:
+        if pending > 100_000 if stage == "downloading" else snapshots() - before:
             raise OSError("not enough free space")
 
     bench.runtime.limit_pulls(lambda store, _namespace: store(check), lambda _directory: 0)
     with pytest.raises(RuntimeFailure, match="not enough free space"):
         await bench.runtime.pull(name)
     assert await bench.runtime.image(name) is None
-    assert set(containerd.layers()) <= layers
+    assert snapshots() <= before
     assert not await bench.runtime.discard_unfinished_pulls()
 
 
