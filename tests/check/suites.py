@@ -118,6 +118,12 @@ _ALL = (
         budget_min=3,
         whole_core=True,
     ),
+    Suite(
+        "monitoring-path",
+        "The README's autoscaling, and messages about outages, also with Ansible and a lab's monitoring host",
+        settings={"OUTAGE_HOSTS": "control-1,prometheus"},
+        budget_min=8,
+    ),
     Suite("ipv6", "IPv6 and dual stack in namespaces and labs", budget_min=1),
     # Other programs.
     Suite("clients", "The SDK's types, and its example", ("examples/controller/test_website.py",), budget_min=0.5),
@@ -318,8 +324,9 @@ _SOAK = (
         whole_core=True,
     ),
     Suite(
-        "monitoring-path",
-        "The README's autoscaling, and one message for the outage of each host",
+        "every-outage",
+        "One message for the outage of each host of a lab",
+        ("tests/e2e/test_monitoring_path.py",),
         whole_core=True,
     ),
     Suite("quiet-rollouts", "No message during half an hour of rollouts", settings={"ROLLOUT_MINUTES": "30"}),
