@@ -136,6 +136,7 @@ class Scheduler:
         self._filter_cache = FilterCache()
         # By UID: pods that wait for their victims to terminate, each with its nominated node.
         self._nominated: dict[str, Nomination] = {}
+        self._displaced: set[str] = set()  # nominated pods to retry after the current batch
         # By UID: pods that wait for volumes. Some already have a reservation in the node table.
         self._awaiting_volumes: dict[str, PodInfo] = {}
         self._wake = asyncio.Event()
@@ -307,6 +308,8 @@ class Scheduler:
             if not decision.node:
                 self.queue.refused(queued, decision.plugins)
                 await asyncio.sleep(0)  # searching for victims takes milliseconds, so let other tasks run
+        while self._displaced:
+            self.queue.wake(self._displaced.pop())
         try:
             await self._write_decisions(decided)
             for pod, preemption in preemptions:
@@ -322,6 +325,7 @@ class Scheduler:
         """Find a node for a pod, by preemption if necessary, and reserve it."""
         profile, filter_cache = self._profile, self._filter_cache
         _, nominated_node = self._nominated.pop(pod.uid, (pod, ""))
+        self._displaced.discard(pod.uid)
         reservation = None
         if self._awaiting_volumes.pop(pod.uid, None) is not None:
             reservation = self.nodes.pods.get(pod.uid)
@@ -346,7 +350,7 @@ class Scheduler:
         """Retry the less important pods that wait for a node, because `pod` may have taken their place."""
         for other, nominated_node in self._nominated.values():
             if nominated_node == node and other.priority < pod.priority:
-                self.queue.wake(other.uid)
+                self._displaced.add(other.uid)
 
     def _can_keep_reservation(self, pod: PodInfo, row: int) -> bool:
         """Whether a pod can keep the node for which its volumes were bound.

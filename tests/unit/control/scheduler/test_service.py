@@ -250,6 +250,17 @@ async def test_a_pod_loses_its_nomination_to_a_more_important_one(cluster):
     assert [cluster.get(name).status.nominated_node_name for name in ("p", "more-important")] == ["", "a"]
 
 
+async def test_a_displaced_pod_in_the_same_batch_is_tried_once(cluster):
+    await cluster.add("victim", node="a")
+    await cluster.add("p", priorityClassName="system-cluster-critical")
+    await cluster.round()
+    await cluster.round(60)
+    await cluster.add("more-important", **IMPORTANT)
+    cluster.scheduler.queue.wake(cluster.get("p").uid)
+    assert [await cluster.round(), await cluster.round()] == [True, False]
+    assert cluster.get("p").status.nominated_node_name == ""
+
+
 async def test_a_failed_eviction_is_tried_again(cluster):
     await cluster.add("victim", node="a")
     await cluster.add("p", **IMPORTANT)
