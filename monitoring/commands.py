@@ -267,6 +267,11 @@ def _report(current: Status | None, output: str) -> None:
         raise click.ClickException(NOT_INSTALLED)
     for warning in current.warnings:
         _warn(warning)
+    if any(part.alertmanager_crash for part in current.parts):  # an interrupted installation has reverted nothing
+        _warn(
+            "no message is sent while Alertmanager does not start. Give working settings to "
+            "`steer monitoring install`, with --notify or --alertmanager-config"
+        )
     print_outcome(output, current.document(), *current.lines())
     if not current.ready:
         raise click.exceptions.Exit(1)

@@ -42,6 +42,12 @@ async def test_after_a_refused_configuration_the_command_waits_until_the_pods_ar
     assert "waiting for Prometheus" in capsys.readouterr().err
 
 
+def test_a_refused_configuration_that_was_not_reverted_has_a_remedy(capsys):
+    with pytest.raises(click.exceptions.Exit):
+        commands._report(Status((REFUSED,), "", ""), "json")
+    assert "no message is sent" in capsys.readouterr().err
+
+
 async def test_a_pod_that_does_not_come_back_is_named(monkeypatch):
     message, _ = await revert(monkeypatch, STARTING)
     assert message.endswith("Prometheus is not ready: it starts")
