@@ -27,7 +27,6 @@ from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
 
 RESTART_S: Final = 60.0
-PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -123,7 +122,7 @@ async def _verified(
         current = await verification.check_standby(client, current, progress)
     for warning in current.warnings:
         progress(f"warning: {warning}")
-    return await verification.check_autoscaler(cluster.access(topology), current, PROBE_ATTEMPTS)
+    return await verification.check_autoscaler(cluster.access(topology), current, verification.PROBE_ATTEMPTS)
 
 
 def _check_alertmanager(notifications: Notifications) -> None:

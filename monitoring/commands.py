@@ -24,7 +24,6 @@ from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
 
 NOT_INSTALLED: Final = "Monitoring is not installed in this cluster. Run `steer monitoring install`."
-PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting and a new pod
 
 
 @click.group()
@@ -170,7 +169,7 @@ async def _verify(session: Session, client: AsyncClient, settings: Settings, cur
     if settings.grafana:
         current = await verification.check_data_source(client, current, _progress, external=is_external)
     current = await verification.check_standby(client, current, _progress)
-    return await verification.check_autoscaler(session.registry_config(), current, PROBE_ATTEMPTS)
+    return await verification.check_autoscaler(session.registry_config(), current, verification.PROBE_ATTEMPTS)
 
 
 @monitoring.command()

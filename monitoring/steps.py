@@ -30,7 +30,6 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 
 STANDBY_TIMEOUT_S: Final = 300.0
-PROBE_ATTEMPTS: Final = 10  # a member takes a moment to see a new setting
 # The role's variable for each option that an error can name.
 VARIABLES: Final = {
     "--notify (or STEER_NOTIFY)": "monitoring_notify",
@@ -134,7 +133,7 @@ async def _verify(client: AsyncClient, cluster: ClusterConfig) -> None:
         sys.exit("monitoring was uninstalled meanwhile: run the playbook again")
     if current.ready:
         current = await verification.check_standby(client, current, lambda _: None)
-    current = await verification.check_autoscaler(cluster, current, PROBE_ATTEMPTS)
+    current = await verification.check_autoscaler(cluster, current, verification.PROBE_ATTEMPTS)
     lines = [*(f"warning: {warning}" for warning in current.warnings), *replace(current, password="").lines()]
     sys.stdout.write("\n".join(lines))
     if not current.ready:

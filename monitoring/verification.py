@@ -27,6 +27,7 @@ DATA_SOURCE_ATTEMPTS: Final = 20  # a new Prometheus pod takes a moment to becom
 REQUEST_TIMEOUT_S: Final = 40.0  # longer than Grafana waits for Prometheus
 SCRAPE_TIMEOUT_S: Final = 75.0  # discovery and the first scrape take up to 35 s, and may fail once
 SCRAPE_POLL_S: Final = 1.0
+PROBE_ATTEMPTS: Final = 10  # after an installation, a member takes a moment to see a new setting and a new pod
 HEALTH_PATH: Final = "/api/datasources/uid/prometheus/health"
 PROXY_PATH: Final = "/api/datasources/proxy/uid/prometheus"
 
