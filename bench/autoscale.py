@@ -16,7 +16,7 @@ from lab.topology import Topology
 from steersman.client import AsyncClient
 from steersman.streams import run as execute
 from steersman.types import Deployment, Pod
-from steersman_common import surges
+from steersman_common.pods import surges
 
 ROUNDS, ROUND_LIMIT_S = 2, 180
 WORK = "until [ -e /busy ]; do sleep 0.2; done; while :; do :; done"

@@ -13,7 +13,7 @@ import grpc
 import grpc.aio
 
 from control.api.grpc.server import OPTIONS
-from steersman_common.eventloop import EventLoop
+from steersman_common.process.eventloop import EventLoop
 
 
 async def _put(_request: bytes, _context: object) -> bytes:

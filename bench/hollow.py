@@ -36,9 +36,9 @@ from steersman.transport import PATIENT_OPTIONS
 from steersman.types import Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.eventloop import EventLoop
 from steersman_common.kubelet.events import EventRecorder
-from steersman_common.limits import allow_all_open_files
+from steersman_common.process.eventloop import EventLoop
+from steersman_common.process.limits import allow_all_open_files
 
 START_S: Final = 0.2  # the simulated startup time of a pod
 POLL_S: Final = 0.25

@@ -22,7 +22,7 @@ from net.plan import Underlay, pod_mtu
 from net.view import HostNetwork, NetworkView, PolicyView
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Namespace, Node, ObjectMeta, Service
-from steersman_common.podsources import CHECKED
+from steersman_common.network.podsources import CHECKED
 
 NETNS = Path("/run/netns")
 BARE_MTU = pod_mtu(Underlay("eth0", 1500))

@@ -13,7 +13,7 @@ import uvloop
 
 from bench.harness import CLOCK, Figure
 from bench.servers import Connection, Server, member_and_floor, request_of, run_load
-from steersman_common.limits import allow_all_open_files
+from steersman_common.process.limits import allow_all_open_files
 
 OBJECTS: Final = 10_000, 100_000
 WATCHERS: Final = 100, 1_000

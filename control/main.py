@@ -35,8 +35,9 @@ from control.member.pki import pki
 from control.store.encryption import DEFAULT_RESOURCES
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
-from steersman_common import logs, memory, relocation
-from steersman_common.ipfamilies import MODES
+from steersman_common.cluster import relocation
+from steersman_common.network.ipfamilies import MODES
+from steersman_common.process import logs, memory
 
 log = logging.getLogger("control.main")
 

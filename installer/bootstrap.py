@@ -16,8 +16,8 @@ from node.controlplane import credentials
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
 from steersman_cli.machine.jointokens import GRPC_PORT, JoinToken
-from steersman_common import networkerrors
-from steersman_common.ipfamilies import canonical, host_of, host_port
+from steersman_common.network.ipfamilies import canonical, host_of, host_port
+from steersman_common.transport import networkerrors
 
 CONNECT_TIMEOUT_S: Final = 5.0
 CALL_TIMEOUT_S: Final = 15.0

@@ -31,8 +31,8 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common import networkerrors
-from steersman_common.ipfamilies import host_of, host_port
+from steersman_common.network.ipfamilies import host_of, host_port
+from steersman_common.transport import networkerrors
 
 USER: Final = "steersman"
 REST_PORT, GRPC_PORT, RAFT_PORT = 6443, 7443, 7444

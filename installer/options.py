@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import click
 
 from steersman_cli.framework.units import duration_option
-from steersman_common.ipfamilies import DNS_OFFSET
+from steersman_common.network.ipfamilies import DNS_OFFSET
 
 Decorated = TypeVar("Decorated", bound=Callable[..., Any])
 

@@ -24,7 +24,7 @@ from node.pods.checkpoint import NetworkRecord
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
 from steersman_common.checks.findings import Finding, Status, error, problems
-from steersman_common.ipfamilies import IPV4, Family, canonical, family_of
+from steersman_common.network.ipfamilies import IPV4, Family, canonical, family_of
 
 # These services conflict with the agent, because they also use the VXLAN port.
 RIVALS: Final = ("kubelet", "k3s", "k3s-agent", "rke2-server", "rke2-agent", "k0sworker")

@@ -22,7 +22,7 @@ from node.controlplane.credentials import split_address
 from steersman import Client
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 
 MAX_NODES: Final = 10  # the most nodes to ping
 PING_WAITS_S: Final = (0.05, 0.5, 1, 2, 4, 8)  # the other agents first have to learn about the new node

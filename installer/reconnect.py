@@ -12,8 +12,8 @@ from installer.host import Host, InstallError
 from node.checks import servers
 from node.checks.servers import CONTROL, Server
 from steersman import _interfaces
-from steersman_common import relocation
-from steersman_common.ipfamilies import canonical, family_of
+from steersman_common.cluster import relocation
+from steersman_common.network.ipfamilies import canonical, family_of
 
 
 def reconnect(host: Host, control_hosts: Sequence[str], address: str, timeout_s: float) -> dict[str, Any]:

@@ -48,8 +48,8 @@ from steersman_cli.backup.selection import of_kind
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.transfer import Progress
-from steersman_common import snapshots
-from steersman_common.ipfamilies import host_port
+from steersman_common.backups import snapshots
+from steersman_common.network.ipfamilies import host_port
 
 KUBELET_PORT: Final = 10250
 

@@ -11,7 +11,7 @@ from control.ca.files import PkiFolder
 from control.config import networkflags
 from installer.flags import Flags
 from installer.host import Host, InstallError
-from steersman_common.ipfamilies import Family, family_of
+from steersman_common.network.ipfamilies import Family, family_of
 
 # The flags that describe one host. New hosts do not inherit them.
 MEMBER_OWN: Final = frozenset(("--name", "--data-dir", "--pki-dir", "--raft-listen", "--advertise-grpc"))

@@ -23,8 +23,8 @@ from node.controlplane import credentials
 from steersman import Client
 from steersman.clock import SystemClock, parse_time
 from steersman_cli.machine.jointokens import JoinToken
-from steersman_common.ipfamilies import canonical, family_of, host_of
-from steersman_common.shell import shell_command
+from steersman_common.network.ipfamilies import canonical, family_of, host_of
+from steersman_common.text.shell import shell_command
 
 DEFAULT_CLUSTER: Final = "steersman"
 NODE_TOKEN_TTL_S: Final = 24 * 3600

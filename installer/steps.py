@@ -24,7 +24,7 @@ from installer.settings import Settings, check_not_reserved
 from installer.units import AGENT, MEMBER
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

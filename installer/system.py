@@ -19,7 +19,7 @@ from installer import services
 from installer.host import FILES, Host, InstallError, run
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
-from steersman_common import http2library
+from steersman_common.transport import http2library
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
 SYSCTLS: Final[Mapping[str, object]] = {

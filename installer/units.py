@@ -12,7 +12,7 @@ import steersman_servers
 from installer.flags import Flag, Flags
 from installer.host import FILES, InstallError, Layout
 from node.checks.servers import Server
-from steersman_common.relocation import Location
+from steersman_common.cluster.relocation import Location
 
 MEMBER, AGENT, PODS = "steersman-control", "steersman-node", "steersman-pods"
 PODS_CGROUP: Final = "steersman.slice/steersman-pods.service"

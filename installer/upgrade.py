@@ -35,8 +35,8 @@ from steersman.clock import SystemClock, parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import Lease, Node
 from steersman_cli.machine import sshcommand
-from steersman_common import versions
-from steersman_common.ipfamilies import host_of
+from steersman_common.cluster import versions
+from steersman_common.network.ipfamilies import host_of
 
 LEASE, LEASE_NAMESPACE = "steersman-upgrade", "kube-system"
 AS_ROOT: Final = 'sudo=; [ "$(id -u)" = 0 ] || sudo="sudo -n"; $sudo'

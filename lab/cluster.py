@@ -36,7 +36,7 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman_cli.machine import invoker, sudo
 from steersman_cli.machine.progress import Progress
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 # On a slow machine, the starting servers share the CPU and a TLS handshake takes seconds. Repeating it adds to the load.
 CONNECT_TIMEOUT_S: Final = 20.0

@@ -11,7 +11,7 @@ from steersman.clock import SystemClock
 from steersman.config import ClusterConfig
 from steersman_cli.machine import invoker, packages
 from steersman_common.checks.findings import Finding, error, ok, warning
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 def check_machine(config: ClusterConfig | None) -> list[Finding]:

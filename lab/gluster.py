@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.topology import STORAGE_ADDRESS, LabError
 from steersman_cli.machine import debian
-from steersman_common.localvolumes import SHARED_PATH
+from steersman_common.volumes.local import SHARED_PATH
 
 PACKAGES: Final = {"glusterd": "glusterfs-server", "glusterfs": "glusterfs-client"}  # program -> package
 VOLUME: Final = "shared"

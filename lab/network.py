@@ -14,7 +14,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from lab.topology import SEGMENT, SEGMENT_IPV6, SWITCH_ADDRESS, Host, LabError, Topology
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 
 NETNS = Path("/run/netns")
 UPLINK = "eth0"  # a host's one interface

@@ -10,7 +10,7 @@ from control.store import recovery
 from lab.topology import RAFT_PORT, LabError, Topology
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_cli.backup import catalog
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 
 PKI, STATE = catalog.PKI, catalog.STATE
 

@@ -41,10 +41,10 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.types import EndpointSlice, Node, Pod, Service
-from steersman_common import logs
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
-from steersman_common.holders import held_ports
-from steersman_common.ipfamilies import families_of, family_of, pod_cidrs
+from steersman_common.network.holders import held_ports
+from steersman_common.network.ipfamilies import families_of, family_of, pod_cidrs
+from steersman_common.process import logs
 
 log = logging.getLogger("lab.services")
 

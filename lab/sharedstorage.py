@@ -15,7 +15,7 @@ from lab.gluster import VOLUME
 from lab.topology import Host, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman_common.localvolumes import SHARED_PATH, shared_class
+from steersman_common.volumes.local import SHARED_PATH, shared_class
 
 BRICK: Final = "/var/lib/steersman/shared"  # the directory that the storage host exports
 POLL_S: Final = 0.1

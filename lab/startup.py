@@ -41,7 +41,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman_cli.machine.invoker import Invoker
 from steersman_cli.machine.progress import Progress
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 Settings = Mapping[str, Any]  # the fields of a Topology that the user has given
 

@@ -31,7 +31,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from steersman_common.ipfamilies import MODES, host_port
+from steersman_common.network.ipfamilies import MODES, host_port
 
 STATE_ROOT = Path("/var/lib/steersman/lab")
 SEGMENT = IPv4Network("172.29.0.0/24")

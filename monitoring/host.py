@@ -17,7 +17,7 @@ from monitoring.alertmanager import configuration
 from monitoring.settings import Settings
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 ALERTMANAGER: Final = "prometheus-alertmanager"  # Debian's name for the program and its package
 ALERTMANAGER_ADDRESS: Final = "127.0.0.1:9095"  # a user's own Alertmanager on the host has 9093 and 9094

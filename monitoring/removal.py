@@ -12,7 +12,7 @@ from monitoring.settings import NAMESPACE
 from steersman.client import AsyncClient
 from steersman.types import Pod
 from steersman_common.notfound import or_none
-from steersman_common.trash import RESTORE_ADVICE
+from steersman_common.volumes.trash import RESTORE_ADVICE
 
 CLAIM: Final = "PersistentVolumeClaim"
 PASSWORD: Final = Key("Secret", "grafana")  # Grafana's volume has a copy, so the two stay or go together

@@ -18,9 +18,9 @@ from node.checks import system
 from steersman.client import AsyncClient
 from steersman.types import Deployment, Event, Node, PersistentVolume, PersistentVolumeClaim, Pod
 from steersman.types.core import ContainerStatus
-from steersman_common.ipfamilies import host_port
-from steersman_common.localvolumes import node_of
-from steersman_common.shell import shell_command
+from steersman_common.network.ipfamilies import host_port
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.local import node_of
 
 USER: Final = "admin"
 PORT: Final = 3000

@@ -19,7 +19,7 @@ from net.view import NetworkView, NodeEndpoint
 from steersman.types import Node, Service
 from steersman_common.annotations import ANNOUNCED_BY, DNS_GROUP
 from steersman_common.labels import ZONE_LABEL
-from steersman_common.mesh import STRICT
+from steersman_common.network.mesh import STRICT
 
 
 class ClusterState:

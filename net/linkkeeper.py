@@ -42,8 +42,8 @@ from net.running import NetworkResources
 from net.services.announcements import Announcements
 from net.services.neighbours import Segment, open_segment
 from net.view import HostNetwork
-from steersman_common.ipfamilies import IPV6, family_of
-from steersman_common.logs import fields
+from steersman_common.network.ipfamilies import IPV6, family_of
+from steersman_common.process.logs import fields
 
 log = logging.getLogger(__name__)
 

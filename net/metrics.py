@@ -8,7 +8,7 @@ from prometheus_client import REGISTRY, Counter, Gauge, Metric
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.registry import Collector
 
-from steersman_common.histogram import Histogram
+from steersman_common.process.histogram import Histogram
 
 FAST_BUCKETS = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
 

@@ -37,7 +37,7 @@ from net.selftest import peers_to_test
 from net.view import DualStack, HostNetwork, NetworkView, OpenPort, PolicyView, Protection
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger(__name__)
 

@@ -14,8 +14,8 @@ removing a pod anywhere in the cluster changes only a few elements.
 
 Only forwarded packets are checked, after a Service's address was translated. Traffic between the host and its own pods
 is always allowed. Open connections are checked again when policies or labels change
-(`PolicySnapshot`). `steersman_common.ingressproxy` decides which sets contain the other nodes' Ingress proxies.
-Source: the NetworkPolicy API; its meaning is modelled in `steersman_common.networkpolicies`.
+(`PolicySnapshot`). `steersman_common.network.ingressproxy` decides which sets contain the other nodes' Ingress proxies.
+Source: the NetworkPolicy API; its meaning is modelled in `steersman_common.network.networkpolicies`.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique
 from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.core import ContainerPort
-from steersman_common import ingressproxy
-from steersman_common.ipfamilies import IPV4, Family, canonical, family_of
-from steersman_common.networkpolicies import (
+from steersman_common.network import ingressproxy
+from steersman_common.network.ipfamilies import IPV4, Family, canonical, family_of
+from steersman_common.network.networkpolicies import (
     DIRECTIONS,
     EGRESS,
     INGRESS,

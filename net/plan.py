@@ -39,8 +39,8 @@ from operator import attrgetter
 from net.ipam import gateway
 from net.view import HostNetwork
 from steersman.types import Node
-from steersman_common.ipfamilies import IPV4, IPV6, Family, Network, canonical, family_of, parse_network
-from steersman_common.podencryption import PublicKeys, published_keys
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, Network, canonical, family_of, parse_network
+from steersman_common.network.podencryption import PublicKeys, published_keys
 
 BRIDGE = "st-br0"
 TUNNEL = "st-vx0"

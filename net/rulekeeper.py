@@ -17,7 +17,7 @@ from net.services import iptables, ipvs
 from net.sourcecheck import SourceCheck
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
-from steersman_common.ipfamilies import FAMILIES, IPV4, Family
+from steersman_common.network.ipfamilies import FAMILIES, IPV4, Family
 
 log = logging.getLogger(__name__)
 

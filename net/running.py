@@ -18,9 +18,9 @@ from net.networkpolicies import NetworkPolicies, PolicySnapshot
 from net.plan import Underlay
 from net.selftest import SelfTest
 from net.view import HostNetwork
-from steersman_common.cancellation import cancel_and_wait
-from steersman_common.ipfamilies import Family, family_of
-from steersman_common.logs import fields
+from steersman_common.network.ipfamilies import Family, family_of
+from steersman_common.process.cancellation import cancel_and_wait
+from steersman_common.process.logs import fields
 
 log = logging.getLogger(__name__)
 

@@ -30,7 +30,7 @@ from net.kernel.links import Gateway, HostLinks
 from net.kernel.netns import NamespaceThread
 from net.plan import Peer
 from net.view import HostNetwork
-from steersman_common.ipfamilies import IPV4, IPV6, Family, family_of
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 PROBE_LINKS: Final = ("st-probe0", "st-probe1")
 PEERS: Final = 3  # the number of other nodes that each node tests, however large the cluster is

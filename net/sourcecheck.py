@@ -13,9 +13,9 @@ from net.kernel.guards import BRIDGE_TABLE
 from net.kernel.ruleset import NO_RULES, Rules, RuleTable, nft_commands
 from net.plan import POD_ROLE, mac_of, pod_link
 from net.view import PolicyView
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
+from steersman_common.network.podsources import ALLOWED_SOURCES, CHECKED, allowed_sources
 from steersman_common.newdefaults import is_on
-from steersman_common.podsources import ALLOWED_SOURCES, CHECKED, allowed_sources
 
 
 class SourceCheck:

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from steersman.types import EndpointSlice, Namespace, Node, Pod, Service
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman_common.ipfamilies import Family, family_of
-from steersman_common.proxyhealth import ProxyHealth
+from steersman_common.network.ipfamilies import Family, family_of
+from steersman_common.network.proxyhealth import ProxyHealth
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +148,7 @@ class MeshView:
     """The mesh, as this node enforces it.
 
     Attributes:
-        modes: the mode (`steersman_common.mesh`) of each Service whose clients are redirected to this node's proxy.
+        modes: the mode (`steersman_common.network.mesh`) of each Service whose clients are redirected to this node's proxy.
         listens: whether the proxy serves the mesh. Otherwise other proxies connect to this node's pods directly.
     """
 

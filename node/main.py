@@ -46,9 +46,10 @@ from node.runtime.stdio import standby
 from node.settings.agent import MAX_PODS, METRICS_INTERVAL_S, AgentConfig
 from node.volumes.csi import manager as csi
 from steersman.clock import SystemClock, SystemEntropy
-from steersman_common import logs, memory, sysctls
-from steersman_common.ipfamilies import IPV4, IPV6, canonical, family_of
-from steersman_common.relocation import Location
+from steersman_common.cluster.relocation import Location
+from steersman_common.network.ipfamilies import IPV4, IPV6, canonical, family_of
+from steersman_common.pods import sysctls
+from steersman_common.process import logs, memory
 
 log = logging.getLogger("node")
 
@@ -306,7 +307,7 @@ def run(
         podlogs.bind_mount(config.logs_dir)
         listeners.open(data_dir, has_joined=IdentityFile(data_dir).load() is not None)
         config = replace(config, kubelet_port=listeners.kubelet_port)
-        from steersman_common.eventloop import EventLoop  # noqa: PLC0415
+        from steersman_common.process.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
             exit_code = runner.run(

@@ -13,7 +13,7 @@ from steersman._testing.cluster import NAMESPACE_PREFIX
 from steersman.answers import Answer
 from steersman.client import AsyncClient
 from steersman.testing import Cluster, NotSimulatedError
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 
 MAX_PROBLEMS: Final = 10
 MAX_WARNINGS: Final = 30

@@ -40,7 +40,7 @@ TOOLS: Final = {
 
 def manager_of(document: dict[str, Any]) -> Manager | None:
     """Return the object's controller, or else the tool that applied it."""
-    from steersman_common.savedobjects import controller_of  # noqa: PLC0415 - slow, and most commands never get here
+    from steersman_common.backups.savedobjects import controller_of  # noqa: PLC0415 - slow, and most commands never get here
 
     if owner := controller_of(document):
         return Manager(f"{owner['kind']} {owner['name']}")

@@ -10,9 +10,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from steersman_common import foreign, mesh, nodebalancer, podfeatures, podsources, proxyhealth, surges, trash, versions
-from steersman_common.clusteridentity import CREATED_BY_VERSION
+from steersman_common import foreign
+from steersman_common.cluster import versions
+from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.images.namespaces import DEFAULT_QUOTA
+from steersman_common.network import mesh, nodebalancer, podsources, proxyhealth
+from steersman_common.pods import podfeatures, surges
+from steersman_common.volumes import trash
 
 if TYPE_CHECKING:
     from steersman.types import Namespace

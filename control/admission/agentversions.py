@@ -9,8 +9,8 @@ from control.admission.chain import CREATE, UPDATE, Request, View
 from control.admission.podsecurity import TEMPLATES
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common import versions
-from steersman_common.agentfeatures import features_of
+from steersman_common.cluster import versions
+from steersman_common.pods.agentfeatures import features_of
 
 
 def validate(request: Request, view: View) -> ApiError | None:

@@ -12,9 +12,9 @@ from typing import Final
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
 from steersman.types import Service
-from steersman_common.holders import held_ports
-from steersman_common.ipfamilies import canonical
-from steersman_common.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name
+from steersman_common.network.holders import held_ports
+from steersman_common.network.ipfamilies import canonical
+from steersman_common.network.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name
 
 CLUSTER_PORTS: Final = {port_name(number, "TCP") for number in RESERVED_PORTS - {22}}  # SSH may have been moved
 MAX_ENDPOINTS: Final = 50_000  # addresses times ports of one Service: every node has a rule for each

@@ -15,7 +15,7 @@ from steersman_common import foreign
 from steersman_common.foreign.fields import Manifest, mapping, text
 from steersman_common.foreign.table import MARKERS
 from steersman_common.foreign.values import LOCAL_PATH_CLASS, TRAEFIK_CLASS
-from steersman_common.localvolumes import PROVISIONER
+from steersman_common.volumes.local import PROVISIONER
 
 CLASSES: Final = {"Ingress": ("IngressClass", TRAEFIK_CLASS), "Gateway": ("GatewayClass", TRAEFIK_CLASS)}
 MAX_FINDINGS: Final = 20  # for each object

@@ -13,9 +13,9 @@ from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman_common.localvolumes import PROVISIONED_BY
 from steersman_common.managers import COMPOSE_PROJECT
-from steersman_common.mountpoints import normalized
+from steersman_common.volumes.local import PROVISIONED_BY
+from steersman_common.volumes.mountpoints import normalized
 
 
 def validate(request: Request, view: View) -> ApiError | None:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, Request, View
 from steersman.errors import ApiError
-from steersman_common.podresources import Amounts, format_quantity, from_spec, parsed, total_limits, total_requests
+from steersman_common.pods.resources import Amounts, format_quantity, from_spec, parsed, total_limits, total_requests
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
 

@@ -20,8 +20,8 @@ from control.admission import certificates, nodetokens
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.ca.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
-from steersman_common.nodelabels import may_label, may_unlabel
-from steersman_common.references import pod_references
+from steersman_common.nodes.nodelabels import may_label, may_unlabel
+from steersman_common.pods.references import pod_references
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # marks the API's copy of a static pod

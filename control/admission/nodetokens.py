@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from control.admission.chain import CREATE, Request, View
 from steersman.errors import ApiError, not_found
-from steersman_common.references import pod_references
+from steersman_common.pods.references import pod_references
 
 AUDIENCE_VERB: Final = "request-serviceaccounts-token-audience"  # its resource is the audience
 

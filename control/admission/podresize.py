@@ -5,7 +5,7 @@ from __future__ import annotations
 from control.admission.chain import UPDATE, Request, View
 from steersman import quantity
 from steersman.errors import ApiError, Cause
-from steersman_common.podresources import as_integers, from_spec, total_requests
+from steersman_common.pods.resources import as_integers, from_spec, total_requests
 
 
 def validate(request: Request, view: View) -> ApiError | None:

@@ -16,8 +16,8 @@ from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import DOMAIN, RESERVED_HOSTS
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
-from steersman_common.destinations import ALLOWED_CIDRS
-from steersman_common.podsources import ALLOWED_SOURCES
+from steersman_common.network.destinations import ALLOWED_CIDRS
+from steersman_common.network.podsources import ALLOWED_SOURCES
 
 
 def validate(request: Request, _view: View) -> ApiError | None:

@@ -19,7 +19,7 @@ from control.registry.kinds.quotas import COMPUTE, STORAGE, STORAGE_CLASS_SUFFIX
 from steersman import quantity
 from steersman.document import Document
 from steersman.errors import ApiError, forbidden
-from steersman_common.podresources import Amounts, format_quantity, from_spec, qos_class, total_limits, total_requests
+from steersman_common.pods.resources import Amounts, format_quantity, from_spec, qos_class, total_limits, total_requests
 
 Objects = Callable[[Resource, str], Sequence[Mapping[str, Any]]]  # lists the objects of a kind in a namespace
 # A quota can count these resources by their plain name, without the `count/` prefix.

@@ -16,9 +16,9 @@ from typing import Any, Final
 from control.admission.chain import CREATE, UPDATE, Request, View
 from control.admission.noderestriction import MIRROR
 from steersman.errors import ApiError
-from steersman_common import mountablesecrets
 from steersman_common.newdefaults import MOUNTABLE_SECRETS
-from steersman_common.references import pod_references
+from steersman_common.pods import mountablesecrets
+from steersman_common.pods.references import pod_references
 
 DEFAULT_ACCOUNT: Final = "default"
 ROOT_CA: Final = "kube-root-ca.crt"  # the ConfigMap

@@ -6,7 +6,7 @@ from control.admission.agentversions import pod_spec
 from control.admission.chain import CREATE, UPDATE, Request, View
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common.sysctls import IPC_PREFIXES, SAFE
+from steersman_common.pods.sysctls import IPC_PREFIXES, SAFE
 
 
 def validate(request: Request, _view: View) -> ApiError | None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
-from steersman_common import tracing
-from steersman_common.shell import shell_command
+from steersman_common.network import tracing
+from steersman_common.text.shell import shell_command
 
 
 def validate(request: Request, view: View) -> ApiError | None:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
-from steersman_common.durations import parse_duration
-from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
-from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE
+from steersman_common.text.durations import parse_duration
+from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
+from steersman_common.volumes.trash import PERIOD, SETTINGS_NAMESPACE
 
 
 def validate(request: Request, _view: View) -> ApiError | None:

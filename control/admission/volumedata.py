@@ -14,11 +14,10 @@ from steersman.document import annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node, Pod
 from steersman.types.storage import PersistentVolume, StorageClass
-from steersman_common import localvolumes as local
-from steersman_common import trash
-from steersman_common.shell import shell_command
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumedata import State, belongs_to, claim_users, deletion_claim, is_provisioned, volume_state
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import local, trash
+from steersman_common.volumes.data import State, belongs_to, claim_users, deletion_claim, is_provisioned, volume_state
+from steersman_common.volumes.trash import TrashedVolume
 
 
 def admit_claim(request: Request, view: View) -> ApiError | None:

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Protocol
 
 from control.api.errors import no_leader
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.leadership")
 

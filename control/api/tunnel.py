@@ -20,8 +20,8 @@ from control.transport.duplex import Duplex
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame
-from steersman_common import networkerrors
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.transport import networkerrors
 
 END_OF_HEAD: Final = b"\r\n\r\n"
 HEAD_MAX: Final = 64 << 10  # bytes

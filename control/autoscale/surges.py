@@ -22,7 +22,7 @@ from steersman import quantity
 from steersman.clock import Clock
 from steersman.types.autoscaling import MetricTarget
 from steersman.v1 import node_pb2
-from steersman_common import surges
+from steersman_common.pods import surges
 
 RISE: Final = 1.5  # a surge is this far above the pod's average too, so that noise around the target is not one
 WARM_UP_S: Final = 15.0  # for this long after a pod becomes ready, its CPU usage is taken for its start-up

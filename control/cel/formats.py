@@ -12,7 +12,7 @@ from typing import Final
 
 from control.cel.times import is_date, is_date_time
 from control.cel.urls import request_uri_problem
-from steersman_common.names import DNS_LABEL, LABEL_MAX, SUBDOMAIN_MAX
+from steersman_common.text.names import DNS_LABEL, LABEL_MAX, SUBDOMAIN_MAX
 
 Check = Callable[[str], list[str]]
 

@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 from control.cel.values import INT_MAX, INT_MIN, EvaluationError, checked_int
-from steersman_common import durations
+from steersman_common.text import durations
 
 SECOND_NS: Final = 10**9
 EPOCH: Final = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)

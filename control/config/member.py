@@ -18,8 +18,8 @@ from control.store.encryption import DEFAULT_RESOURCES
 from control.store.etcd import address as etcd_address
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from steersman import quantity
-from steersman_common.durations import parse_duration
-from steersman_common.ipfamilies import IPV6, Network, host_of, parse_network
+from steersman_common.network.ipfamilies import IPV6, Network, host_of, parse_network
+from steersman_common.text.durations import parse_duration
 
 EMBEDDED: Final = "embedded"
 BOOTSTRAP_PORT_OFFSET: Final = 2  # node bootstrap is served this far above the gRPC port (node.proto)

@@ -7,7 +7,7 @@ from ipaddress import IPv6Network
 from typing import Any, Final
 
 from control.ranges import dualstack
-from steersman_common.ipfamilies import DNS_OFFSET, IPV4, IPV6, canonical, family_of
+from steersman_common.network.ipfamilies import DNS_OFFSET, IPV4, IPV6, canonical, family_of
 
 IPV4_DEFAULTS: Final = {"cluster_cidr": "10.244.0.0/16", "service_cidr": "10.96.0.0/16", "dns_ip": "10.96.0.10"}
 

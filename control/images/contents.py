@@ -20,7 +20,7 @@ from typing import Final
 
 from steersman._files import sync_data, sync_directory
 from steersman.clock import Clock, Entropy
-from steersman_common.room import GetFloor, no_floor
+from steersman_common.volumes.room import GetFloor, no_floor
 
 CHUNK_BYTES: Final = 256 << 10  # TLS encrypts a chunk of this size in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes to keep free for the Raft log, which is on the same disk

@@ -16,7 +16,7 @@ from control.images.contents import RegistryFullError
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry
 from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA, parse_quota
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 MAX_UPLOADS: Final = 200  # unfinished uploads of one namespace; each holds a file descriptor
 BLOCK_BYTES: Final = 4096  # the disk space that the smallest blob takes

@@ -18,7 +18,7 @@ from control.ingress.ingresses import TranslatedIngress
 from control.ingress.ownership import Ownership
 from control.ingress.ports import merged
 from steersman.types.proxy import ClientSettings, Port, Route
-from steersman_common import mesh
+from steersman_common.network import mesh
 
 Tables = dict[str, list[rules.Rule]]
 

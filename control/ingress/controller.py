@@ -54,11 +54,12 @@ from steersman.types import ConfigMap, ObjectMeta
 from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
-from steersman_common import foreign, mesh
+from steersman_common import foreign
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
-from steersman_common.ipfamilies import FAMILIES, family_of
-from steersman_common.networkpolicies import ParsedNetworkPolicy
-from steersman_common.nodelabels import EXCLUDED
+from steersman_common.network import mesh
+from steersman_common.network.ipfamilies import FAMILIES, family_of
+from steersman_common.network.networkpolicies import ParsedNetworkPolicy
+from steersman_common.nodes.nodelabels import EXCLUDED
 
 log = logging.getLogger(__name__)
 

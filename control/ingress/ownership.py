@@ -41,7 +41,7 @@ from control.ingress.claims import (
 )
 from control.ingress.rules import ALL, LAST, covering
 from steersman.types import KubeObject
-from steersman_common.holders import holders_first
+from steersman_common.network.holders import holders_first
 
 RESERVED_HOSTS: Final = "steersman.io/reserved-hosts"  # an annotation of a Namespace: hosts and wildcards
 DOMAIN: Final = re.compile(r"\*|(\*\.)?[-a-z0-9]+(\.[-a-z0-9]+)*")

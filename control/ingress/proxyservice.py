@@ -15,8 +15,8 @@ import msgspec
 from control.sessions.documents import RawObject
 from steersman import AsyncClient
 from steersman.types.proxy import Port
-from steersman_common.ipfamilies import IPV6, Family, family_of
-from steersman_common.nodebalancer import PROXY_SERVICE
+from steersman_common.network.ipfamilies import IPV6, Family, family_of
+from steersman_common.network.nodebalancer import PROXY_SERVICE
 from steersman_common.notfound import or_none
 
 KEY: Final = PROXY_SERVICE

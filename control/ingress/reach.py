@@ -28,8 +28,8 @@ from steersman.selectors import EVERYTHING
 from steersman.types import KubeObject, ObjectMeta, Service
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import AddressBlock, Backend, Chain, Port, Route
-from steersman_common import destinations, networkpolicies
-from steersman_common.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
+from steersman_common.network import destinations, networkpolicies
+from steersman_common.network.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
 
 MAX_ALIASES: Final = 4  # the most Services in a chain of ExternalNames
 # [POD.]SERVICE.NAMESPACE[.svc[.DOMAIN]], as a pod's resolver would complete it

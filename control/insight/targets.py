@@ -35,7 +35,7 @@ from control.insight.state.families import controller
 from control.store.interface import KeyValue
 from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 Labels = dict[str, str]
 Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}

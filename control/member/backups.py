@@ -27,8 +27,9 @@ from steersman._wallclock import Alarm
 from steersman.clock import Clock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
-from steersman_common import backups, snapshots
-from steersman_common.room import Floor, GetFloor, no_floor
+from steersman_common.backups import results as backups
+from steersman_common.backups import snapshots
+from steersman_common.volumes.room import Floor, GetFloor, no_floor
 
 log = logging.getLogger("control.snapshots")
 

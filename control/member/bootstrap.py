@@ -38,13 +38,14 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.version import VERSION
-from steersman_common import foreign, nodebalancer
-from steersman_common.clusteridentity import CREATED_BY_VERSION
+from steersman_common import foreign
+from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import local_path_class
-from steersman_common.ipfamilies import family_of
-from steersman_common.localvolumes import PROVISIONER
+from steersman_common.network import nodebalancer
+from steersman_common.network.ipfamilies import family_of
 from steersman_common.newdefaults import DEFAULTS
 from steersman_common.notfound import or_none
+from steersman_common.volumes.local import PROVISIONER
 
 log = logging.getLogger("control.bootstrap")
 

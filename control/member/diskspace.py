@@ -21,7 +21,7 @@ from control.registry import REGISTRY
 from control.store.interface import Store, StoreError
 from steersman.clock import Clock
 from steersman.types.meta import KubeObject
-from steersman_common.room import Floor, floor_of
+from steersman_common.volumes.room import Floor, floor_of
 
 REFRESH_S: Final = 10.0  # how long a floor is reused; finding it reads every Node
 

@@ -28,7 +28,7 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 log = logging.getLogger("control.joining")
 

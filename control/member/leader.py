@@ -41,7 +41,7 @@ from control.sessions.feed import Feeds
 from control.sessions.service import SessionService
 from control.store.backend import Backend
 from steersman.client import AsyncClient
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 FORGET_TOKENS_S: Final = 3600.0  # between checks for join tokens that have expired
 

@@ -115,9 +115,9 @@ from steersman.v1 import cluster_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1.streams_pb2 import DialStart, StreamFrame
 from steersman.version import KUBERNETES_VERSION, VERSION
-from steersman_common import memory
-from steersman_common.cancellation import cancel_all
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
+from steersman_common.process import memory
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.member")
 

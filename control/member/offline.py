@@ -13,7 +13,7 @@ from control.store import recovery
 from control.store.interface import StoreError
 from control.store.recovery import RecoveryError
 from steersman.clock import SystemEntropy
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 
 
 def fail(error: Exception | str, code: int = 1) -> NoReturn:

@@ -12,7 +12,7 @@ from control.api.grpc.forwarding import LeaderClient
 from steersman.errors import bad_request
 from steersman.v1.cluster_pb2 import ClusterStatusRequest
 from steersman.v1.cluster_pb2_grpc import ClusterStub
-from steersman_common import versions
+from steersman_common.cluster import versions
 
 TIMEOUT_S: Final = 5.0
 

@@ -10,8 +10,8 @@ from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
 
-from steersman_common import memory
-from steersman_common.limits import allow_all_open_files
+from steersman_common.process import memory
+from steersman_common.process.limits import allow_all_open_files
 
 T = TypeVar("T")
 
@@ -30,7 +30,7 @@ def run(data_dir: Path | None, main: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that starts a member, and then calls `finish_startup`. `data_dir` is for the watchdog."""
     # Imported here, so that `steer-control pki` and `--help` respond at once.
     from control.watchdog import WATCHDOG  # noqa: PLC0415
-    from steersman_common.eventloop import EventLoop  # noqa: PLC0415
+    from steersman_common.process.eventloop import EventLoop  # noqa: PLC0415
 
     allow_all_open_files()
     sys.setswitchinterval(SWITCH_S)

@@ -9,7 +9,7 @@ from dataclasses import replace
 from control.config.member import MemberConfig
 from control.raft.interface import RaftError
 from control.raft.node import RaftNode
-from steersman_common.relocation import POLL_S, Location, member_host
+from steersman_common.cluster.relocation import POLL_S, Location, member_host
 
 
 def locate(config: MemberConfig) -> tuple[Location, MemberConfig]:

@@ -10,7 +10,7 @@ from typing import Final
 
 from control.store.interface import StoreError
 from steersman.errors import ApiError
-from steersman_common.cancellation import cancel_all, is_cancelled
+from steersman_common.process.cancellation import cancel_all, is_cancelled
 
 log = logging.getLogger("control.member")
 

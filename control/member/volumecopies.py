@@ -29,13 +29,12 @@ from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import PageStart, StreamFrame
-from steersman_common import localvolumes as local
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumecopies import competing_copies
-from steersman_common.volumedata import HELD, is_provisioned
-from steersman_common.volumelisting import (
+from steersman_common.volumes import local
+from steersman_common.volumes.copies import competing_copies
+from steersman_common.volumes.data import HELD, is_provisioned
+from steersman_common.volumes.listing import (
     MISSING,
     NOT_IN_CLUSTER,
     ORPHANED,
@@ -46,6 +45,7 @@ from steersman_common.volumelisting import (
     from_trash,
     join,
 )
+from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

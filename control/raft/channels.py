@@ -9,7 +9,7 @@ import grpc
 import grpc.aio
 
 from control.raft.interface import TlsFiles
-from steersman_common.cancellation import is_cancelled
+from steersman_common.process.cancellation import is_cancelled
 
 OPTIONS = [
     ("grpc.max_send_message_length", -1),  # batches are bounded by what the core sends

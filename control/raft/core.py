@@ -64,7 +64,7 @@ from control.raft.quorum import VoteResult, committed_index, has_majority, vote_
 from control.raft.reads import ReadQueue
 from control.raft.tracker import Progress, ProgressState
 from steersman.clock import Entropy
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 logger = logging.getLogger(__name__)
 

@@ -8,7 +8,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from control.raft.interface import RaftStatus
-from steersman_common.histogram import Histogram
+from steersman_common.process.histogram import Histogram
 
 # From the fastest local disks (0.1 ms) to those that make a leader lose its followers (above 0.5 s).
 DISK_BUCKETS_S = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0)

@@ -19,6 +19,7 @@ from collections.abc import Mapping, Sequence
 import grpc.aio
 import msgspec
 
+from control.localsockets import LocalSocket
 from control.raft import transport_pb2 as pb
 from control.raft import transport_pb2_grpc as rpc
 from control.raft import wire
@@ -32,9 +33,8 @@ from control.raft.servicer import Servicer
 from control.raft.stream import Listener
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
-from steersman_common.ipfamilies import canonical, family_of, host_of, host_port
-from steersman_common.localsockets import LocalSocket
-from steersman_common.logs import fields
+from steersman_common.network.ipfamilies import canonical, family_of, host_of, host_port
+from steersman_common.process.logs import fields
 
 logger = logging.getLogger(__name__)
 

@@ -58,7 +58,7 @@ from control.raft.status import describe, disk_space_message, explain
 from control.raft.transport import Transport
 from control.raft.wal import NO_ROOM, Wal
 from steersman.clock import Clock, Entropy
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 __all__ = ["Entry", "LeaderState", "NotLeaderError", "RaftConfig", "RaftNode", "StateMachine", "TlsFiles"]
 

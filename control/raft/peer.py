@@ -24,7 +24,7 @@ from control.raft.messages import Append, Message, size
 from control.raft.metrics import RaftMetrics
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 logger = logging.getLogger(__name__)
 

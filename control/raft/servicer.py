@@ -18,7 +18,7 @@ from control.raft import wire
 from control.raft.interface import LogDamagedError
 from control.raft.stream import Stream
 from control.raft.transport import Receiver
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 logger = logging.getLogger(__name__)
 

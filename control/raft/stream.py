@@ -22,8 +22,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final, NoReturn
 
+from control.localsockets import nonblocking_socket
 from control.raft.interface import TlsFiles
-from steersman_common.localsockets import nonblocking_socket
 
 logger = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from control.store.interface import Put, Store
-from steersman_common.ipfamilies import IPV6_POD_RANGE, IPV6_SERVICE_RANGE, Network
+from steersman_common.network.ipfamilies import IPV6_POD_RANGE, IPV6_SERVICE_RANGE, Network
 
 KEY: Final = "/cluster/dual-stack"
 SINCE_VERSION: Final = "0.4.0"  # an older leader would drop the Services' second cluster IPs

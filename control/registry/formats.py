@@ -10,12 +10,12 @@ from __future__ import annotations
 import ipaddress
 import re
 
-from steersman_common.names import DNS_LABEL, too_long
-from steersman_common.names import LABEL_MAX as LABEL_MAX
-from steersman_common.names import SUBDOMAIN_MAX as SUBDOMAIN_MAX
-from steersman_common.names import dns_subdomain as dns_subdomain
-from steersman_common.names import label_value as label_value
-from steersman_common.names import qualified_name as qualified_name
+from steersman_common.text.names import DNS_LABEL, too_long
+from steersman_common.text.names import LABEL_MAX as LABEL_MAX
+from steersman_common.text.names import SUBDOMAIN_MAX as SUBDOMAIN_MAX
+from steersman_common.text.names import dns_subdomain as dns_subdomain
+from steersman_common.text.names import label_value as label_value
+from steersman_common.text.names import qualified_name as qualified_name
 
 PORT_NAME_MAX = 15  # characters, by RFC 6335
 

@@ -22,7 +22,7 @@ from control.registry.threeway import apply_three_way
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, bad_request
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.gojson import go_json
+from steersman_common.text.gojson import go_json
 
 JSON, MERGE, STRATEGIC = "json", "merge", "strategic"  # patch formats
 NOT_STRATEGIC: Final = (

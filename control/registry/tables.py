@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from steersman.clock import parse_time
-from steersman_common.durations import human_duration
+from steersman_common.text.durations import human_duration
 
 if TYPE_CHECKING:
     from control.registry.resources import Resource

@@ -1,6 +1,6 @@
 """Warnings for valid Kubernetes fields and kinds that Steersman stores but does not implement yet.
 
-These fields round-trip unchanged, and a client that sets one gets a warning. `steersman_common.podfeatures` lists them.
+These fields round-trip unchanged, and a client that sets one gets a warning. `steersman_common.pods.podfeatures` lists them.
 
 Creating an object of an unimplemented kind also gets a warning, except in a dry run, which stores nothing.
 """
@@ -15,7 +15,7 @@ from typing import Final
 from control.registry import unsupported_metadata
 from control.registry.resources import Resource, spec_of
 from steersman.document import Document
-from steersman_common.podfeatures import FEATURES, VOLUME_SOURCES, Effect, Feature, FeatureFinder
+from steersman_common.pods.podfeatures import FEATURES, VOLUME_SOURCES, Effect, Feature, FeatureFinder
 
 # The path of the pod spec in each kind that has one.
 _POD_SPECS: Final[Mapping[tuple[str, str], str]] = {

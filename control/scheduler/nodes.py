@@ -30,7 +30,7 @@ from steersman import quantity
 from steersman.types import Namespace, Node
 from steersman.types.core import Taint
 from steersman_common.newdefaults import KUBE_SCHEDULER_RULES, is_on
-from steersman_common.trash import SETTINGS_NAMESPACE
+from steersman_common.volumes.trash import SETTINGS_NAMESPACE
 
 Mask = npt.NDArray[np.bool_]
 Amounts = npt.NDArray[np.int64]

@@ -13,7 +13,7 @@ from control.views.kinds import Container, Pod
 from steersman.selectors import NOTHING, Selector, from_label_selector
 from steersman.types.core import NodeSelector, PreferredSchedulingTerm, Toleration
 from steersman.types.meta import LabelSelector, OwnerReference
-from steersman_common.podresources import as_integers, reserved_requests
+from steersman_common.pods.resources import as_integers, reserved_requests
 
 _SCORE_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}  # what a missing request counts as in scores, as in Kubernetes
 PODS = "pods"

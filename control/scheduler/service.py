@@ -53,7 +53,7 @@ from steersman.types.storage import (
     VolumeAttachment,
 )
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.localvolumes import SELECTED_NODE
+from steersman_common.volumes.local import SELECTED_NODE
 
 log = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from steersman.types.storage import (
     StorageClass,
     VolumeAttachment,
 )
-from steersman_common.localvolumes import PROVISIONER
+from steersman_common.volumes.local import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # a class of statically provisioned volumes

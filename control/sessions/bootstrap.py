@@ -36,7 +36,7 @@ from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.types import Node
 from steersman.v1 import node_pb2
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
 from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)

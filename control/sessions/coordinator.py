@@ -33,7 +33,7 @@ from control.transport.rpc import ReferralError
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
-from steersman_common.ipfamilies import IPV4
+from steersman_common.network.ipfamilies import IPV4
 
 log = logging.getLogger(__name__)
 

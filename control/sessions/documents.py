@@ -20,16 +20,17 @@ from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.node import RuntimeClass
 from steersman.types.storage import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
-from steersman_common import conditionfields, podencryption, proxyhealth
-from steersman_common.containeroptions import HEALTHY
-from steersman_common.ipfamilies import Family, family_of, pod_cidrs
 from steersman_common.kubelet.admission import NodeLabels, needs_node_labels
 from steersman_common.labels import ZONE_LABEL
-from steersman_common.localvolumes import JOURNAL, is_local, node_of
-from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
-from steersman_common.references import Reference, pod_references
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumelisting import hostname_of
+from steersman_common.network import podencryption, proxyhealth
+from steersman_common.network.ipfamilies import Family, family_of, pod_cidrs
+from steersman_common.network.networkpolicies import NOBODY, ParsedNetworkPolicy, read
+from steersman_common.nodes import conditionfields
+from steersman_common.pods.containeroptions import HEALTHY
+from steersman_common.pods.references import Reference, pod_references
+from steersman_common.volumes.listing import hostname_of
+from steersman_common.volumes.local import JOURNAL, is_local, node_of
+from steersman_common.volumes.trash import TrashedVolume
 
 ANY_HOST = "*"
 

@@ -67,8 +67,8 @@ from steersman.client import AsyncClient
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common import corefile
-from steersman_common.nodelabels import EXCLUDED
-from steersman_common.volumelisting import HOSTNAME
+from steersman_common.nodes.nodelabels import EXCLUDED
+from steersman_common.volumes.listing import HOSTNAME
 
 log = logging.getLogger(__name__)
 

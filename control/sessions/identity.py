@@ -24,7 +24,7 @@ from steersman.clock import parse_time
 from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import ObjectReference
 from steersman.v1 import node_pb2
-from steersman_common.clusteridentity import foreign_cluster
+from steersman_common.cluster.identity import foreign_cluster
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from itertools import islice
 from typing import Final
 
 from steersman.v1 import node_pb2
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 MAX_OFFER: Final = 4096  # keys of one node; it may have as many again for new downloads
 # Beyond these limits, offers are ignored, and a new download displaces the oldest entry.

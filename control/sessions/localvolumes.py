@@ -19,8 +19,8 @@ from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.quantity import parse
 from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ from typing import Any, Final
 from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
 from control.sessions.published import PodPeerDocument, document
 from steersman import Cache
-from steersman_common.networkpolicies import Group, ParsedNetworkPolicy
+from steersman_common.network.networkpolicies import Group, ParsedNetworkPolicy
 
 KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
 

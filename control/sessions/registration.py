@@ -13,10 +13,10 @@ from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
-from steersman_common import conditionfields
-from steersman_common.ipfamilies import pod_cidrs
 from steersman_common.labels import NODE_RESTRICTION
-from steersman_common.nodelabels import may_label
+from steersman_common.network.ipfamilies import pod_cidrs
+from steersman_common.nodes import conditionfields
+from steersman_common.nodes.nodelabels import may_label
 from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)

@@ -36,8 +36,9 @@ from steersman.errors import ApiError, conflict, forbidden, not_found
 from steersman.types import Event, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
-from steersman_common import conditionfields, podencryption
-from steersman_common.nodebalancer import PORTS_IN_USE
+from steersman_common.network import podencryption
+from steersman_common.network.nodebalancer import PORTS_IN_USE
+from steersman_common.nodes import conditionfields
 
 log = logging.getLogger(__name__)
 

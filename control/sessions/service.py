@@ -48,7 +48,7 @@ from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import node_pb2
-from steersman_common import mesh
+from steersman_common.network import mesh
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from typing import Final
 
 from steersman.errors import ApiError
 from steersman.types import Node
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
 

@@ -16,7 +16,7 @@ from steersman.document import Document
 from steersman.errors import ApiError, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2
-from steersman_common.nodelabels import may_label
+from steersman_common.nodes.nodelabels import may_label
 from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)

@@ -33,8 +33,8 @@ from steersman.errors import ApiError, Cause, bad_request, not_found, unavailabl
 from steersman.types import KubeObject
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
-from steersman_common.cancellation import cancel_all
-from steersman_common.volumedata import State, claim_users, volume_state
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.volumes.data import State, claim_users, volume_state
 
 Frame = streams_pb2.StreamFrame
 

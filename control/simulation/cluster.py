@@ -44,7 +44,7 @@ from control.views.kinds import Pod
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import ManualClock, SeededEntropy
 from steersman.transport import Transport
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 NAME: Final = "simulation"
 # The cluster has settled after this long without a change. Pods tolerate an unready node for 300 s.

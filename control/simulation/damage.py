@@ -14,7 +14,7 @@ from control import registry
 from control.registry.kinds.networking import ingress_backends
 from control.store.interface import KeyValue
 from steersman.document import Document
-from steersman_common.references import pod_references
+from steersman_common.pods.references import pod_references
 
 IsReadable = Callable[[str, str, str], bool]  # by the kind's prefix in the store, a namespace and a name
 

@@ -20,8 +20,8 @@ from control.store.interface import KeyValue
 from steersman import quantity
 from steersman.document import Document
 from steersman.v1 import objects_pb2, simulation_pb2
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.changes import changes
-from steersman_common.savedobjects import controller_of
 
 Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key

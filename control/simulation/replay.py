@@ -39,7 +39,7 @@ from steersman.frames import read_frame
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.images.packing import unpacked
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 
 WRITES: Final = {"create": "Create", "update": "Update", "patch": "Patch", "delete": "Delete", "apply": "Apply"}
 STEP_S: Final = 1e-5  # the shortest pause in simulated time; it lets all controllers make their decisions

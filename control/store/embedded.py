@@ -69,7 +69,7 @@ from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Version, validate
 from control.store.watch import Watcher
 from steersman.clock import Clock
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait
 
 GIB = 1 << 30
 # The limit on live keys and values. They are all in memory, and two snapshots must fit on the disk.

@@ -32,7 +32,7 @@ from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.errors import bad_request
 from steersman.types import Namespace, Node
-from steersman_common.trash import ERASING, TrashedVolume
+from steersman_common.volumes.trash import ERASING, TrashedVolume
 
 log = logging.getLogger(__name__)
 

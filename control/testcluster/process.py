@@ -23,7 +23,7 @@ from control.member import process
 from steersman._testing.protocol import Call, Reply, Settings
 from steersman.errors import ApiError
 from steersman.frames import LENGTH, write_frame
-from steersman_common import logs
+from steersman_common.process import logs
 
 log = logging.getLogger("control.testcluster")
 

@@ -22,7 +22,7 @@ from steersman_cli.commands.admin.backup import open_repository, repository_opti
 from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import on_interrupt
-from steersman_common.ipfamilies import canonical
+from steersman_common.network.ipfamilies import canonical
 
 
 @contextmanager
@@ -30,7 +30,7 @@ def _recovery_errors() -> Iterator[None]:
     from control.ca.certificates import CertificateError
     from control.store.interface import StoreError
     from control.store.recovery import RecoveryError
-    from steersman_common.snapshots import SnapshotFileError
+    from steersman_common.backups.snapshots import SnapshotFileError
 
     try:
         yield

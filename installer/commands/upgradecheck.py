@@ -25,9 +25,9 @@ from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.version import VERSION
 from steersman_cli.framework.output import DATA_FORMATS, print_data
-from steersman_common import versions
+from steersman_common.cluster import versions
 from steersman_common.newdefaults import adoptable
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 
 
 @dataclass(frozen=True, slots=True)

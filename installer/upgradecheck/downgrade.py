@@ -12,13 +12,16 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Pod, Service
 from steersman.types.storage import PersistentVolume, StorageClass
-from steersman_common import foreign, nodebalancer, trash, versions
-from steersman_common.agentfeatures import FEATURES, Feature, features_of
+from steersman_common import foreign
 from steersman_common.checks.findings import Status
-from steersman_common.containeroptions import RECENT_SINCE, valid_options_of
+from steersman_common.cluster import versions
 from steersman_common.foreign.values import TRAEFIK_CLASS
-from steersman_common.ipfamilies import IPV6
+from steersman_common.network import nodebalancer
+from steersman_common.network.ipfamilies import IPV6
 from steersman_common.newdefaults import DEFAULTS, Default
+from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
+from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
+from steersman_common.volumes import trash
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
 

@@ -22,9 +22,10 @@ from steersman.document import Document
 from steersman.types import ConfigMap, KubeObject, ObjectMeta, Service
 from steersman.types.ingress import Ingress
 from steersman.types.networking import NetworkPolicy
-from steersman_common import corefile, destinations, mesh, tracing
-from steersman_common.ipfamilies import Network
-from steersman_common.networkpolicies import Block
+from steersman_common import corefile
+from steersman_common.network import destinations, mesh, tracing
+from steersman_common.network.ipfamilies import Network
+from steersman_common.network.networkpolicies import Block
 
 STREAM_ROUTES: Final = ("tcproutes", "tlsroutes", "udproutes")
 ROUTES: Final = ("httproutes", "grpcroutes", *STREAM_ROUTES)

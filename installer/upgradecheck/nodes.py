@@ -19,8 +19,8 @@ from node.flags import pressure
 from node.settings.pressure import MEMORY, PressureSettings
 from steersman import quantity
 from steersman_common.annotations import FENCING
-from steersman_common.nodelabels import may_label
-from steersman_common.podresources import total_requests
+from steersman_common.nodes.nodelabels import may_label
+from steersman_common.pods.resources import total_requests
 
 
 @cache

@@ -21,8 +21,9 @@ from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import KubeObject
 from steersman.version import VERSION
-from steersman_common import newdefaults, versions
+from steersman_common import newdefaults
 from steersman_common.checks.findings import Status
+from steersman_common.cluster import versions
 
 STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system: "VERSION TIME"
 STARTED_VALID_FOR: Final = dt.timedelta(days=1)  # after that, only mixed versions show that an upgrade is in progress

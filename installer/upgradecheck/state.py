@@ -17,8 +17,8 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Node
 from steersman_cli.machine import nodepages
-from steersman_common import versions
-from steersman_common.ipfamilies import host_of
+from steersman_common.cluster import versions
+from steersman_common.network.ipfamilies import host_of
 from steersman_common.notfound import ignoring
 
 K = TypeVar("K", bound=KubeObject)

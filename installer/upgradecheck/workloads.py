@@ -18,7 +18,7 @@ from steersman.types.core import Container
 from steersman_cli.compose.convert import PROJECT
 from steersman_common.kubelet import admission
 from steersman_common.kubelet.security import security_contexts
-from steersman_common.podresources import sidecars
+from steersman_common.pods.resources import sidecars
 
 KINDS: Final = (
     "pods",

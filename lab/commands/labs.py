@@ -18,7 +18,7 @@ from steersman_cli.framework.confirmation import ask, has_terminal, yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome
 from steersman_cli.framework.units import FLOAT_SECONDS
 from steersman_cli.machine.progress import timed
-from steersman_common.ipfamilies import MODES
+from steersman_common.network.ipfamilies import MODES
 
 if TYPE_CHECKING:
     from monitoring.installation import Status

@@ -27,8 +27,8 @@ from steersman.v1 import streams_pb2 as pb
 from steersman_cli.machine.progress import Progress
 from steersman_cli.volumes import recovery
 from steersman_cli.volumes.listing import list_volumes
-from steersman_common import localvolumes
-from steersman_common.volumelisting import MISSING
+from steersman_common.volumes import local as localvolumes
+from steersman_common.volumes.listing import MISSING
 
 NAME: Final = "lost-disk"
 ROWS: Final = 1000

@@ -20,7 +20,7 @@ from lab.topology import LabError
 from steersman import Client
 from steersman.types import Node
 from steersman_cli.machine import sshcommand
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
 
 COMMAND_S: Final = 120.0
 SPARE_S: Final = 120  # added to a fault's duration, so that the drill has time to start and remove the fault

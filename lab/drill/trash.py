@@ -8,7 +8,7 @@ from typing import Final
 from lab.drill.lostdisk import CLAIM
 from steersman import ApiError, Client
 from steersman.clock import SUFFIX_ALPHABET
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 
 # What earlier drills left in the trash. The suffix has no vowels, so that a word that a user chose does not match.
 DRILL_CLAIM: Final = re.compile(rf"drill-[{SUFFIX_ALPHABET}]{{6}}/{CLAIM}")

@@ -25,7 +25,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
 from steersman_cli.machine import invoker, userfiles
 from steersman_cli.machine.progress import Progress
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
 
 STATUS_TIMEOUT_S: Final = 3.0  # a cluster that takes longer to answer is reported as unreachable
 ANSWER_S: Final = 15.0  # how long a reachable cluster may take to report its state; allows for a busy machine

@@ -28,9 +28,9 @@ from net.dns.server import DnsServer
 from net.dns.upstream import PORT, Upstream
 from net.kernel.netns import NamespaceThread
 from steersman.clock import SystemClock
-from steersman_common import logs
 from steersman_common.images.logins import lookup
 from steersman_common.images.reference import parse
+from steersman_common.process import logs
 
 HOSTS_FILE: Final = Path("/etc/hosts")
 HOSTS_CHECK_S: Final = 2.0

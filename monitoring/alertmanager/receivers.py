@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 SLACK_HOSTS: Final = ("hooks.slack.com", "hooks.slack-gov.com")
 SUBMISSION_PORT: Final = 587

@@ -18,7 +18,7 @@ import msgspec
 
 from net.dns.records import Entry
 from net.services.healthcheck import HealthCheck
-from steersman_common.proxyhealth import ProxyHealth
+from steersman_common.network.proxyhealth import ProxyHealth
 
 GREETING_BYTES: Final = 64 << 10
 

@@ -27,8 +27,8 @@ from net.kernel.links import NetworkError
 from net.kernel.netns import NamespaceThread
 from net.view import HostNetwork
 from steersman.version import VERSION
-from steersman_common.cancellation import cancel_and_wait
-from steersman_common.ipfamilies import family_of, host_port
+from steersman_common.network.ipfamilies import family_of, host_port
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -31,7 +31,7 @@ from net.dns.server import DnsServer
 from net.dns.upstream import Upstream
 from net.services.healthcheck import HealthChecks
 from steersman.clock import SystemClock
-from steersman_common import logs
+from steersman_common.process import logs
 
 log = logging.getLogger("net.dns.server")
 

@@ -28,7 +28,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from steersman_common.ipfamilies import IPV4, canonical, family_of
+from steersman_common.network.ipfamilies import IPV4, canonical, family_of
 
 if TYPE_CHECKING:  # the DNS server's process does not need the API's types
     from steersman.types import EndpointSlice, Service

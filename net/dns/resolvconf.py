@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from steersman_common.ipfamilies import IPV4, IPV6, Family, family_of
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ from dnslib import DNSRecord
 
 from net.dns.messages import HEADER
 from net.dns.records import NOTIMP, REFUSED, SERVFAIL
-from steersman_common.tls import client_context
+from steersman_common.transport.tls import client_context
 
 log = logging.getLogger(__name__)
 

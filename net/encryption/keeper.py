@@ -15,7 +15,13 @@ from net.kernel import wireguard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
-from steersman_common.podencryption import ENCRYPTING, ROTATION_BLOCKED, UNAVAILABLE, PodTrafficEncrypted, PublicKeys
+from steersman_common.network.podencryption import (
+    ENCRYPTING,
+    ROTATION_BLOCKED,
+    UNAVAILABLE,
+    PodTrafficEncrypted,
+    PublicKeys,
+)
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from steersman._files import write_atomically
-from steersman_common.podencryption import PublicKeys
+from steersman_common.network.podencryption import PublicKeys
 
 log = logging.getLogger(__name__)
 

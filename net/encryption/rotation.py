@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from steersman_common.podencryption import PublicKeys
+from steersman_common.network.podencryption import PublicKeys
 
 Handshake = tuple[int, str]  # an interface's number, and the public key of a peer that has completed a handshake on it
 

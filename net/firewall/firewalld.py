@@ -17,7 +17,7 @@ from net.firewall.marks import Openings
 from net.firewall.programs import run
 from net.plan import BRIDGE, OWN_LINKS, VXLAN_PORT
 from net.view import HostNetwork
-from steersman_common.ipfamilies import IPV4, IPV6, Family
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family
 
 PROGRAM: Final = "firewall-cmd"
 POD_ZONE: Final = "trusted"

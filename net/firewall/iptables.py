@@ -14,7 +14,7 @@ from net.firewall.marks import MARK, MASK
 from net.firewall.programs import run
 from net.firewall.ruleset import COMMENT, Action, Chain, Rule, Scope, Table, misplaced, narrowest
 from net.services.iptables import LOCK_S
-from steersman_common.ipfamilies import FAMILIES, Family
+from steersman_common.network.ipfamilies import FAMILIES, Family
 
 NFT: Final = {f"{family.ip} filter": f"{family.ip}tables-nft" for family in FAMILIES}  # programs by nftables table
 LEGACY: Final = {family: f"{family.ip}tables-legacy" for family in FAMILIES}

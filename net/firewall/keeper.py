@@ -23,8 +23,8 @@ from net.kernel.links import NetworkError
 from net.kernel.netns import NamespaceThread
 from net.kernel.nft import Nftables, NftError, removal
 from net.view import HostNetwork
-from steersman_common.cancellation import cancel_and_wait
-from steersman_common.ipfamilies import FAMILIES, IPV4, Family
+from steersman_common.network.ipfamilies import FAMILIES, IPV4, Family
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

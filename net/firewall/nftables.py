@@ -9,7 +9,7 @@ from net.firewall import marks
 from net.firewall.ruleset import COMMENT, HOOKS, Action, Chain, Rule, Scope, Table, misplaced, narrowest
 from net.kernel.nft import Nftables, NftError
 from net.kernel.ruleset import table_name
-from steersman_common.ipfamilies import FAMILIES, IPV4, IPV6, Family
+from steersman_common.network.ipfamilies import FAMILIES, IPV4, IPV6, Family
 
 Json = Mapping[str, Any]
 

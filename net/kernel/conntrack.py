@@ -26,8 +26,8 @@ import struct
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from steersman_common.ipfamilies import IPV4, IPV6, Family
-from steersman_common.relocation import is_own_address
+from steersman_common.cluster.relocation import is_own_address
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family
 
 NETLINK_NETFILTER = 12
 NEW, GET, DELETE = 1 << 8, 1 << 8 | 1, 1 << 8 | 2  # NFNL_SUBSYS_CTNETLINK: IPCTNL_MSG_CT_NEW, GET, DELETE

@@ -11,7 +11,7 @@ from typing import Final
 
 from net.kernel.ruleset import FixedChain, RuleTable, Table, any_link, table_name
 from net.plan import OWN_LINKS, POD_PREFIX
-from steersman_common.ipfamilies import FAMILIES, Family
+from steersman_common.network.ipfamilies import FAMILIES, Family
 
 _FROM_POD: Final = f'iifname "{POD_PREFIX}*"'
 

@@ -53,7 +53,7 @@ from net.plan import (
     pod_neighbours,
 )
 from steersman import _interfaces
-from steersman_common.ipfamilies import IPV4, IPV6, Family, family_of
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, family_of
 
 SIOCGIFINDEX = 0x8933
 IFREQ = struct.Struct("16si20x")  # struct ifreq: name, index

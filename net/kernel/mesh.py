@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from net.kernel.ruleset import PROTOCOLS, Rules
-from steersman_common.ipfamilies import family_of, host_port
+from steersman_common.network.ipfamilies import family_of, host_port
 
 OUTBOUND, INBOUND = 15001, 15006  # the proxy's ports, at the address of the pods' bridge
 DSCP: Final = 43  # one of the numbers for local use (RFC 2474, section 6)

@@ -24,7 +24,7 @@ import steersman_servers
 from net.kernel.guards import BRIDGE_TABLE
 from net.kernel.nft import Nftables, NftError
 from net.kernel.ruleset import table_name
-from steersman_common.ipfamilies import FAMILIES
+from steersman_common.network.ipfamilies import FAMILIES
 
 log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass, field
 from functools import partial
 
-from steersman_common.ipfamilies import IPV4, Family
+from steersman_common.network.ipfamilies import IPV4, Family
 
 NAME_LIMIT = 100  # characters of a chain's name; libnftables allows 128
 PROTOCOLS = {"TCP": 6, "UDP": 17, "SCTP": 132}

@@ -15,7 +15,7 @@ from typing import Final, Protocol
 from net.kernel.ruleset import NAMES, Element, Rule, Rules, any_range, unique_name
 from steersman.types import Service
 from steersman.types.core import ServicePort
-from steersman_common.ipfamilies import FAMILIES, Family, Network, host_port
+from steersman_common.network.ipfamilies import FAMILIES, Family, Network, host_port
 
 KEEP_SOURCE_MARK = 0x8000  # on packets whose client address the endpoint must see (externalTrafficPolicy: Local)
 DROP_MARK = 0x2000  # on packets to drop later, because iptables' table `nat` cannot drop

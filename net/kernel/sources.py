@@ -13,7 +13,7 @@ from typing import Final
 from net.kernel.ruleset import Rule, Rules, any_link, any_range
 from net.plan import BRIDGE, OWN_LINKS, VNI, VXLAN_PORT
 from net.view import HostNetwork
-from steersman_common.ipfamilies import Family
+from steersman_common.network.ipfamilies import Family
 
 OWNER: Final = "the allowed sources"
 ALLOWED: Final = "allowed-sources"  # the chain that returns for the allowed ranges, so that later rules still apply

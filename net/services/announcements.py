@@ -17,7 +17,7 @@ from contextlib import suppress
 
 from net.plan import Uplink
 from net.services.neighbours import Segment
-from steersman_common.cancellation import cancel_all, cancel_and_wait
+from steersman_common.process.cancellation import cancel_all, cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 
 IDLE_S: Final = 60.0
 

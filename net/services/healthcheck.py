@@ -18,9 +18,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from steersman.clock import Clock, rfc3339
-from steersman_common import httpserver
-from steersman_common.ipfamilies import IPV4, IPV6, families_of
-from steersman_common.proxyhealth import ProxyHealth
+from steersman_common.network.ipfamilies import IPV4, IPV6, families_of
+from steersman_common.network.proxyhealth import ProxyHealth
+from steersman_common.transport import httpserver
 
 if TYPE_CHECKING:  # the DNS server's process does not need the API's types
     from steersman.types import EndpointSlice, Service

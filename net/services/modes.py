@@ -30,8 +30,8 @@ from net.services.rules import cluster_addresses, is_proxied, rules_of, strict_p
 from net.services.userspace import Userspace
 from net.view import HostNetwork, NodeEndpoint
 from steersman.types import Service
-from steersman_common.ipfamilies import IPV4
-from steersman_common.mesh import STRICT
+from steersman_common.network.ipfamilies import IPV4
+from steersman_common.network.mesh import STRICT
 
 log = logging.getLogger(__name__)
 

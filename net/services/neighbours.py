@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from steersman_common.ipfamilies import IPV4, Family
+from steersman_common.network.ipfamilies import IPV4, Family
 
 ETH_P_ARP: Final = 0x0806
 SIOCGIFHWADDR: Final = 0x8927

@@ -38,8 +38,8 @@ from net.view import NodeEndpoint
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
-from steersman_common.holders import held_ports
-from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
+from steersman_common.network.holders import held_ports
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
 
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
 

@@ -24,7 +24,7 @@ import grpc.aio
 from node.runtime.interface import Attachment, ExecProcess, Stream
 from steersman._streamframes import FRAME_BYTES, FrameQueue, let_fill
 from steersman.v1 import streams_pb2
-from steersman_common.cancellation import cancel_all, is_cancelled
+from steersman_common.process.cancellation import cancel_all, is_cancelled
 
 # How long to wait for the initial terminal size. kubectl sends it immediately, and some clients never do.
 FIRST_SIZE_S = 0.25

@@ -32,9 +32,9 @@ from steersman._streamframes import FRAME_BYTES, POD_STARTING
 from steersman.clock import Clock
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
-from steersman_common.cancellation import cancel_all
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.streams import RefusedError, log_instance, log_start, log_stream, no_previous_instance
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from net.plan import OWN_LINKS
 from steersman_common.checks.findings import Finding, ok, skipped, warning
-from steersman_common.ipfamilies import Network
+from steersman_common.network.ipfamilies import Network
 
 CHECK: Final = "addresses"
 SHORTEST_PREFIX: Final = 8  # shorter routes are default routes: VPNs set 0.0.0.0/1 and 128.0.0.0/1

@@ -36,9 +36,10 @@ from node.pods.checkpoint import NetworkRecord
 from node.settings import listening
 from steersman import _validity
 from steersman.clock import Clock
-from steersman_common import http2library, relocation
 from steersman_common.checks import certificates
 from steersman_common.checks.findings import Finding, error, ok, skipped, warning
+from steersman_common.cluster import relocation
+from steersman_common.transport import http2library
 
 NODE, CONTROL = "steer-node", "steer-control"
 UNITS: Final = {NODE: "steersman-node", CONTROL: "steersman-control"}  # as the installer names them

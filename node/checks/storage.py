@@ -16,7 +16,7 @@ from node.checks.system import System, exists, read_text
 from node.host import mounts
 from node.settings.pressure import DISK_RESERVE
 from steersman_common.checks.findings import Finding, error, ok, warning
-from steersman_common.mountpoints import unescaped
+from steersman_common.volumes.mountpoints import unescaped
 
 MIN_FREE_BYTES: Final = 200 << 20  # enough for a cluster's log and one small image
 LOW_FREE_BYTES: Final = 2 << 30  # a few ordinary images

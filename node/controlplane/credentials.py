@@ -24,8 +24,8 @@ from steersman._files import write_atomically
 from steersman._validity import Validity, validity_of_pem
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
-from steersman_common import networkerrors
-from steersman_common.ipfamilies import canonical, host_of, host_port
+from steersman_common.network.ipfamilies import canonical, host_of, host_port
+from steersman_common.transport import networkerrors
 
 BOOTSTRAP_PORT_OFFSET = 2  # a member's bootstrap port is its gRPC port plus this offset (node.proto)
 CONNECT_TIMEOUT_S = 5.0

@@ -9,7 +9,7 @@ import logging
 from pathlib import Path
 
 from steersman._files import write_atomically
-from steersman_common.clusteridentity import foreign_cluster
+from steersman_common.cluster.identity import foreign_cluster
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from node.controlplane.session import ControlPlane
 from node.state.tokens import TokenError
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
-from steersman_common.cancellation import is_cancelled
+from steersman_common.process.cancellation import is_cancelled
 
 TIMEOUT_S = 10.0  # a healthy leader responds within milliseconds
 

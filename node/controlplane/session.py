@@ -38,8 +38,8 @@ from node.metrics import NodeMetrics
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
-from steersman_common.cancellation import is_cancelled
-from steersman_common.clusteridentity import FOREIGN_CLUSTER
+from steersman_common.cluster.identity import FOREIGN_CLUSTER
+from steersman_common.process.cancellation import is_cancelled
 
 log = logging.getLogger(__name__)
 

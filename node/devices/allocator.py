@@ -23,9 +23,9 @@ from node.devices.registry import Connection, DeviceRegistry
 from node.plugins.sockets import PluginError
 from node.runtime.interface import RuntimeFailure
 from steersman.types.core import Container, Pod
-from steersman_common.devices import DEVICE_UNAVAILABLE, TOO_FEW_DEVICES
 from steersman_common.kubelet.devices import UNHEALTHY, Allocation, PodDevices
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.pods.devices import DEVICE_UNAVAILABLE, TOO_FEW_DEVICES
 
 
 class _LocalState(Protocol):

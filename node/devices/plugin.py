@@ -13,8 +13,8 @@ from node.devices import deviceplugin_pb2 as pb
 from node.devices import deviceplugin_pb2_grpc
 from node.plugins.sockets import PluginError, open_channel, rpc_error_text
 from node.runtime.interface import Device, Mount
-from steersman_common.cancellation import is_cancelled
 from steersman_common.kubelet.devices import HEALTHY, Settings
+from steersman_common.process.cancellation import is_cancelled
 
 CONNECT_TIMEOUT_S: Final = 10.0  # some plug-ins register before they listen
 CALL_TIMEOUT_S: Final = 60.0  # a plug-in may have to reset or program a device; other pods wait for the resource

@@ -24,9 +24,9 @@ from node.devices.plugin import DevicePlugin, ListedDevice
 from node.plugins.sockets import PluginError
 from steersman._files import write_atomically
 from steersman.clock import Clock
-from steersman_common.cancellation import cancel_all
 from steersman_common.kubelet.devices import HEALTHY, UNHEALTHY, UNKNOWN
-from steersman_common.names import qualified_name
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.text.names import qualified_name
 
 log = logging.getLogger(__name__)
 

@@ -15,10 +15,10 @@ from typing import Any, Final
 from node.envoy.mesh import Ranges
 from steersman.types import ObjectMeta, Service
 from steersman.types.proxy import Backend
-from steersman_common import destinations, mesh
-from steersman_common.ipfamilies import canonical, pod_cidrs
-from steersman_common.networkpolicies import Block
-from steersman_common.relocation import is_own_address
+from steersman_common.cluster.relocation import is_own_address
+from steersman_common.network import destinations, mesh
+from steersman_common.network.ipfamilies import canonical, pod_cidrs
+from steersman_common.network.networkpolicies import Block
 
 ANY_NODE: Final = ""  # the address placeholder for node ports and host ports
 

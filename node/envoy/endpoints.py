@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from net.services.rules import reached_inside
 from node.envoy.clusters import port_of
 from steersman.types import EndpointSlice, Service
-from steersman_common.ipfamilies import families_of
+from steersman_common.network.ipfamilies import families_of
 
 
 def addresses(

@@ -14,7 +14,7 @@ from google.protobuf.wrappers_pb2 import BoolValue
 
 from node.envoy.api import matcher_pb2, route_pb2
 from steersman.types.proxy import PathMatch, RequestMatch, TextMatch
-from steersman_common.regexes import tokens
+from steersman_common.text.regexes import tokens
 
 SLASHES: Final = "(?:(?:/|%2[fF])+)"
 UNRESERVED: Final = re.compile(r"[-/._~A-Za-z0-9]")

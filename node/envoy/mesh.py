@@ -33,8 +33,8 @@ from node.envoy.tracing import Collectors, Tracing
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, HashBy, ProxyHost, Route
-from steersman_common import mesh
-from steersman_common.ipfamilies import IPV4, Family, families_of, family_of
+from steersman_common.network import mesh
+from steersman_common.network.ipfamilies import IPV4, Family, families_of, family_of
 
 IN, OUT = "mesh-in", "mesh-out"  # listener names; IN is also the name of a cluster
 NODE: Final = "node"  # the secret with the node's own identity
@@ -75,7 +75,7 @@ class Member:
         domain: the cluster's domain.
         authority: the cluster's CA, PEM.
         own: the node's own certificate and key.
-        modes: the mesh mode (`steersman_common.mesh`) of each meshed Service, by key.
+        modes: the mesh mode (`steersman_common.network.mesh`) of each meshed Service, by key.
         secured: the pod CIDRs of the nodes that are in the mesh.
         identities: the certificates of this host and its pods, by address.
         pod_cidrs: this node's pod ranges.

@@ -25,7 +25,7 @@ from typing import Final
 from node.host import mounts
 from steersman import _seccomp as seccomp
 from steersman._seccomp import ALLOW, Argument, Rule
-from steersman_common.ingressproxy import USER
+from steersman_common.network.ingressproxy import USER
 
 CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN = 10, 21
 CAPABILITIES: Final = (CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN)

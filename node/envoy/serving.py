@@ -26,7 +26,7 @@ from node.state.assignments import Assignments
 from steersman._files import write_atomically
 from steersman.clock import Clock
 from steersman.types.proxy import Backend, ProxyHost, ProxyPorts, Route
-from steersman_common.destinations import remedy
+from steersman_common.network.destinations import remedy
 
 SOCKET: Final = "agent.sock"
 REJECTED_RETRY_S: Final = 10.0  # the delay before resending a rejected listener, whose port may become free

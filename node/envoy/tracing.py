@@ -15,7 +15,7 @@ from node.envoy.clusters import cluster_name
 from node.envoy.resources import extension
 from steersman.types import Namespace, Service
 from steersman.types.proxy import Backend
-from steersman_common.tracing import LABEL, is_collector, may_collect_all
+from steersman_common.network.tracing import LABEL, is_collector, may_collect_all
 
 PORT: Final = 4317  # OTLP by gRPC
 NAME: Final = "steersman"  # the service name in the proxies' spans

@@ -11,7 +11,7 @@ import click
 
 from node.settings import pressure as settings
 from node.settings.pressure import PressureSettings, ShutdownPeriods
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 # The kubelet's defaults, and a threshold for PIDs.
 EVICTION_HARD: Final = (

@@ -13,11 +13,11 @@ import click
 
 from node.network.hostipv6 import AUTO
 from node.settings.registration import Registration
-from steersman_common.destinations import special_purpose
-from steersman_common.ipfamilies import IPV6, canonical
-from steersman_common.names import label_value, qualified_name
-from steersman_common.nodelabels import may_label
-from steersman_common.shell import shell_command
+from steersman_common.network.destinations import special_purpose
+from steersman_common.network.ipfamilies import IPV6, canonical
+from steersman_common.nodes.nodelabels import may_label
+from steersman_common.text.names import label_value, qualified_name
+from steersman_common.text.shell import shell_command
 
 TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from node.host.isolation import in_thread
 from node.host.mounts import enter
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 CONNECT_S = 10.0  # the connection timeout; a pod's loopback responds at once or not at all
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 from threading import Thread
 from typing import Any, Final, TypeVar
 
-from steersman_common.cancellation import is_cancelled
+from steersman_common.process.cancellation import is_cancelled
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

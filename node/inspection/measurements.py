@@ -12,8 +12,8 @@ from node.metrics.sampler import Sampler
 from node.runtime.oci.cgroups import container_path
 from steersman.clock import Clock, parse_time
 from steersman.types import Pod
-from steersman_common.inspections import ContainerLoad, NodeLoad, PodLoad
 from steersman_common.kubelet.state import PodLocal, Running
+from steersman_common.nodes.inspections import ContainerLoad, NodeLoad, PodLoad
 
 LOOKUP_WINDOW_S: Final = 120.0
 CRASH_LOOP_WINDOW_S: Final = 330.0  # longer than the longest pause between restarts

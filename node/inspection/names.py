@@ -15,8 +15,8 @@ from dnslib import QTYPE, DNSError, DNSRecord
 
 from net.dns.resolvconf import parse_resolv_conf
 from node.pods.host import ClusterFacts
-from steersman_common.inspections import Lookup, Resolution, Resolve
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
+from steersman_common.nodes.inspections import Lookup, Resolution, Resolve
 
 DNS_PORT: Final = 53
 ATTEMPTS: Final = 2

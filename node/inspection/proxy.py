@@ -19,7 +19,7 @@ from node.envoy.secrets import pair_of
 from node.state.assignments import Assignments
 from steersman.types import Secret
 from steersman.types.proxy import Chain, Port, ProxyHost, Route
-from steersman_common.inspections import Certificate, FindRoute, Routing, Url
+from steersman_common.nodes.inspections import Certificate, FindRoute, Routing, Url
 
 
 async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyManager) -> Routing:

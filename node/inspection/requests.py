@@ -8,8 +8,8 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
-from steersman_common import networkerrors
-from steersman_common.inspections import RESPONSE_TIMEOUT_S, Response, Url
+from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S, Response, Url
+from steersman_common.transport import networkerrors
 
 PROXY_ADDRESS: Final = "127.0.0.1"
 USER_AGENT: Final = "steer-why"

@@ -19,7 +19,9 @@ from node.inspection.measurements import Meter
 from node.pods.host import ClusterFacts
 from node.state.assignments import Assignments
 from steersman.types import Pod
-from steersman_common.inspections import (
+from steersman_common.kubelet.state import PodLocal
+from steersman_common.network.ipfamilies import families_of
+from steersman_common.nodes.inspections import (
     Connect,
     CountBackends,
     FindRoute,
@@ -31,8 +33,6 @@ from steersman_common.inspections import (
     SendRequest,
     Sockets,
 )
-from steersman_common.ipfamilies import families_of
-from steersman_common.kubelet.state import PodLocal
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # each question in progress uses a thread

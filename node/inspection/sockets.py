@@ -11,8 +11,8 @@ from typing import Final
 
 from node.checks import ports, processes
 from node.checks.system import read_text
-from steersman_common import ingressproxy
-from steersman_common.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
+from steersman_common.network import ingressproxy
+from steersman_common.nodes.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
 MAX_SOCKETS: Final = 64  # limits only the sockets on ports that were not asked about
 ALL_PORTS: Final = range(65536)

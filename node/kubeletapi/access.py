@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from node.state.tokens import TokenError
 from steersman.clock import Clock
 from steersman.v1 import node_pb2
-from steersman_common.httpserver import PLAIN, Request, Response
+from steersman_common.transport.httpserver import PLAIN, Request, Response
 
 ALLOWED_TTL_S: Final = 60.0  # how long a revoked credential or a removed role can still be used
 REFUSED_TTL_S: Final = 5.0  # how long a new role binding can take to have an effect

@@ -18,7 +18,7 @@ import click
 from node.host.isolation import keep_running
 from node.metrics import formerport
 from node.settings.listening import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 
 if TYPE_CHECKING:
     from node.agent.parts import Parts

@@ -14,8 +14,8 @@ from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
 from node.runtime.images import peers
-from steersman_common import httpserver
-from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
+from steersman_common.transport import httpserver
+from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Request, Response
 
 PATHS: Final = PUBLIC | {"pods", "configz"}
 READ_ONLY: Final = Response(

@@ -25,8 +25,8 @@ from steersman.types.core import Pod, Volume
 from steersman.v1 import node_pb2
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import is_local
-from steersman_common.references import claim_name
+from steersman_common.pods.references import claim_name
+from steersman_common.volumes.local import is_local
 
 log = logging.getLogger(__name__)
 

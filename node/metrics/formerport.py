@@ -16,7 +16,7 @@ from typing import Final
 
 from node.host.isolation import Sleep
 from steersman.types.core import Pod
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from node.metrics import cgroups
 from node.metrics.cgroups import TICK_NS, Cgroup
 from node.runtime.oci import cgroups as trees
-from steersman_common.inspections import Stall
+from steersman_common.nodes.inspections import Stall
 
 LOOPBACK: Final = "lo"
 

@@ -28,7 +28,7 @@ from node.metrics.agent import NodeMetrics
 from node.metrics.summary import Rates
 from node.metrics.usage import Reader
 from node.runtime.interface import RuntimeFailure
-from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
+from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Request, Response
 
 JSON: Final = "application/json"
 PUBLIC: Final = frozenset(

@@ -20,7 +20,7 @@ from node.metrics.host import Filesystem, filesystem
 from node.volumes import trashfiles
 from steersman.clock import Clock
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from node.metrics.host import Host
 from node.metrics.sampler import Sampler, Send
 from steersman.clock import Clock
 from steersman.v1 import node_pb2
-from steersman_common import surges
+from steersman_common.pods import surges
 
 
 class SurgeWatch:

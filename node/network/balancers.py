@@ -1,6 +1,6 @@
 """Decides which ports of LoadBalancer Services this node serves at its own addresses.
 
-The leader assigns the ports (`steersman_common.nodebalancer`). The host's own programs and the pods' host ports take
+The leader assigns the ports (`steersman_common.network.nodebalancer`). The host's own programs and the pods' host ports take
 precedence. Their ports are checked before a rule is written, and every few seconds after that.
 """
 
@@ -17,9 +17,9 @@ from node.host.isolation import Sleep
 from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types import Service
-from steersman_common.ingressproxy import USER as ENVOY_USER
 from steersman_common.kubelet.admission import ports_of
-from steersman_common.nodebalancer import condition_of, format_ports, port_name
+from steersman_common.network.ingressproxy import USER as ENVOY_USER
+from steersman_common.network.nodebalancer import condition_of, format_ports, port_name
 
 log = logging.getLogger(__name__)
 

@@ -28,9 +28,9 @@ from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
-from steersman_common import mesh
-from steersman_common.ipfamilies import pod_cidrs
 from steersman_common.labels import ZONE_LABEL
+from steersman_common.network import mesh
+from steersman_common.network.ipfamilies import pod_cidrs
 from steersman_common.newdefaults import is_on
 
 if TYPE_CHECKING:

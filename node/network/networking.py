@@ -28,8 +28,8 @@ from node.state.assignments import Assignments
 from steersman.types.core import ContainerPort
 from steersman.v1 import node_pb2
 from steersman_common import corefile
-from steersman_common.ipfamilies import pod_cidrs
-from steersman_common.proxyhealth import ProxyHealth
+from steersman_common.network.ipfamilies import pod_cidrs
+from steersman_common.network.proxyhealth import ProxyHealth
 
 log = logging.getLogger(__name__)
 

@@ -7,12 +7,12 @@ from typing import Any
 
 from node.pods.host import PodHost
 from steersman.types.core import Pod
-from steersman_common import podfeatures
 from steersman_common.kubelet.admission import SYSCTL_FORBIDDEN, NodeLabels, NodeState, needs_apparmor
 from steersman_common.kubelet.obstacles import Obstacle, Step, find_obstacle
 from steersman_common.kubelet.security import security_contexts
 from steersman_common.kubelet.sources import Sources
 from steersman_common.newdefaults import KUBELET_RULES
+from steersman_common.pods import podfeatures
 
 
 def obstacle(host: PodHost, pod: Pod, step: Step, spec: Mapping[str, Any] | None = None) -> Obstacle | None:

@@ -13,7 +13,7 @@ from node.podspec.resources import pod_requests
 from steersman import quantity
 from steersman.types.core import Pod
 from steersman_common.kubelet.admission import lacks_capacity
-from steersman_common.podresources import GUARANTEED, qos_class
+from steersman_common.pods.resources import GUARANTEED, qos_class
 
 DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
 

@@ -37,13 +37,13 @@ from node.volumes.interface import VolumeError
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
-from steersman_common.containeroptions import IMAGE_INSPECTED, valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.events import Annotations
 from steersman_common.kubelet.phase import is_sidecar
 from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
+from steersman_common.pods.containeroptions import IMAGE_INSPECTED, valid_options_of
 
 log = logging.getLogger(__name__)
 

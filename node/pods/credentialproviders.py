@@ -20,7 +20,7 @@ from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auth
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
 from steersman.clock import Clock
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 EVERY_IMAGE = "**"
 TIMEOUT_S = 60.0  # the time limit for a provider, as in the kubelet

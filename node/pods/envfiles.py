@@ -17,10 +17,10 @@ from node.pods.context import ContainerContext
 from node.podspec import envfile
 from node.volumes.volumes import Volumes
 from steersman.types.core import FileKeySelector, Pod
-from steersman_common import podfeatures
-from steersman_common.envfiles import env_file
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.pods import podfeatures
+from steersman_common.pods.envfiles import env_file
 
 MAX_BYTES: Final = 1 << 20  # the size limit of a ConfigMap
 MAX_STEPS: Final = 256  # names in a path and in the targets of its symbolic links; each can hold a descriptor

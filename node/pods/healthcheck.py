@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from steersman.types.core import Container
-from steersman_common.containeroptions import ContainerOptions, Health, Healthcheck
+from steersman_common.pods.containeroptions import ContainerOptions, Health, Healthcheck
 
 DEFAULTS: Final = Healthcheck(interval=30, timeout=30, start_interval=5, retries=3)  # Docker's defaults
 MIN_INTERVAL_S: Final = 1.0  # as for probes: each check starts a process

@@ -17,8 +17,8 @@ from urllib.parse import urlsplit
 import httptools
 
 from node.pods.httprequest import Request
-from steersman_common import networkerrors
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
+from steersman_common.transport import networkerrors
 
 MAX_BODY: Final = 10 << 10  # bytes of a response that are read, as by the kubelet
 MAX_HEAD: Final = 1 << 20  # bytes of status lines and headers

@@ -7,7 +7,7 @@ from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_secrets
 from node.runtime import interface as rt
 from steersman_common.annotations import EVENT_PULLED_IMAGE
-from steersman_common.durations import go_duration
+from steersman_common.text.durations import go_duration
 
 
 class ContainerImages:

@@ -17,11 +17,11 @@ from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
 from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
-from steersman_common.cancellation import cancel_and_wait
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import is_sidecar
 from steersman_common.kubelet.state import GracePeriod, Running, StopProgress
 from steersman_common.newdefaults import KUBELET_RULES
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

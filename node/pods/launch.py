@@ -8,12 +8,12 @@ from node.pods.owners import Owner
 from node.pods.spec import container_spec
 from node.runtime import interface as rt
 from steersman.types.core import Container
-from steersman_common.containeroptions import NamespaceKind
 from steersman_common.kubelet.environment import FileValues
 from steersman_common.kubelet.phase import default_waiting_state
 from steersman_common.kubelet.resolution import options_for
 from steersman_common.kubelet.state import Terminated
 from steersman_common.newdefaults import KUBELET_RULES
+from steersman_common.pods.containeroptions import NamespaceKind
 
 
 async def wait_for_turn(pod: PodContext, name: str) -> None:

@@ -9,8 +9,8 @@ from typing import Protocol
 
 from node.runtime.interface import Sandbox
 from steersman.types.core import Pod
-from steersman_common.containeroptions import Join, NamespaceKind, valid_options_of
 from steersman_common.kubelet.state import ContainerLocal, PodLocal
+from steersman_common.pods.containeroptions import Join, NamespaceKind, valid_options_of
 
 
 class Owner(Protocol):

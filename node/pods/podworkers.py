@@ -29,7 +29,7 @@ from steersman.types.core import Pod
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import has_finished
 from steersman_common.kubelet.state import PodLocal
-from steersman_common.references import claim_name
+from steersman_common.pods.references import claim_name
 
 log = logging.getLogger(__name__)
 

@@ -14,9 +14,9 @@ from node.pods import probes
 from node.pods.healthcheck import HealthTracker
 from node.pods.host import PodHost
 from steersman.types.core import Container, ExecAction, Probe
-from steersman_common.cancellation import cancel_and_wait
-from steersman_common.containeroptions import Healthcheck
 from steersman_common.kubelet.state import ContainerLocal
+from steersman_common.pods.containeroptions import Healthcheck
+from steersman_common.process.cancellation import cancel_and_wait
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
 

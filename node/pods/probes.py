@@ -24,7 +24,7 @@ from steersman.types.core import (
     LifecycleHandler,
     Probe,
 )
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 log = logging.getLogger(__name__)
 

@@ -19,13 +19,13 @@ from node.podspec import etcfiles
 from node.runtime import interface as rt
 from steersman._files import write_atomically
 from steersman.clock import rfc3339
-from steersman_common.containeroptions import valid_options_of
 from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.obstacles import Step
 from steersman_common.kubelet.state import Running, Terminated
 from steersman_common.kubelet.volumemounts import mounted
-from steersman_common.references import claim_names
-from steersman_common.sysctls import requested as requested_sysctls
+from steersman_common.pods.containeroptions import valid_options_of
+from steersman_common.pods.references import claim_names
+from steersman_common.pods.sysctls import requested as requested_sysctls
 
 ASSIGNMENTS_WAIT_S: Final = 15.0  # if the control plane is down, pods with claims start this much later after a reboot
 ASSIGNMENTS_POLL_S: Final = 0.25

@@ -25,10 +25,10 @@ from node.pods import owners, sandbox
 from node.pods.context import PodContext, Stopping
 from node.pods.owners import Owner
 from node.runtime import interface as rt
-from steersman_common.containeroptions import NamespaceKind, valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_common.pods.containeroptions import NamespaceKind, valid_options_of
 
 log = logging.getLogger(__name__)
 

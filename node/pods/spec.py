@@ -17,7 +17,6 @@ from steersman.types.core import (
     Container,
     Pod,
 )
-from steersman_common.containeroptions import NO_OPTIONS, TUN_DEVICE
 from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues
 from steersman_common.kubelet.hostnames import kernel_name
 from steersman_common.kubelet.probecommands import with_expanded_probes
@@ -25,6 +24,7 @@ from steersman_common.kubelet.resolution import NodeInputs, Notice, ResolvedCont
 from steersman_common.kubelet.sources import CreateError
 from steersman_common.kubelet.state import PodLocal
 from steersman_common.newdefaults import DEFAULT_APPARMOR, FIXED_OPEN_FILES, KUBELET_RULES, OPEN_FILES, STRICT_COMPOSE
+from steersman_common.pods.containeroptions import NO_OPTIONS, TUN_DEVICE
 
 _TUN: Final = rt.Device(TUN_DEVICE, TUN_DEVICE)
 

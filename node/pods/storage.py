@@ -15,7 +15,7 @@ from node.runtime import interface as rt
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman.types.core import Pod, Volume
-from steersman_common.podresources import as_integers, effective_limit, limits_of, sidecars, sum_containers
+from steersman_common.pods.resources import as_integers, effective_limit, limits_of, sidecars, sum_containers
 
 RESOURCE = "ephemeral-storage"
 

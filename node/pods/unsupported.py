@@ -1,4 +1,4 @@
-"""Holds back a new pod that needs a feature that Steersman lacks (see `steersman_common.podfeatures`).
+"""Holds back a new pod that needs a feature that Steersman lacks (see `steersman_common.pods.podfeatures`).
 
 A pod that has started is never held back: not after the cluster adopts the default, an upgrade, or a reboot.
 """
@@ -11,8 +11,8 @@ import msgspec
 
 from node.pods import admission
 from node.pods.context import PodContext
-from steersman_common import podfeatures
 from steersman_common.kubelet.obstacles import Step
+from steersman_common.pods import podfeatures
 
 RECHECK_S: Final = 5.0  # how soon a waiting pod starts after the default is turned off
 

@@ -43,14 +43,14 @@ from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
 from steersman_common.annotations import EVENT_CAUSE
-from steersman_common.cancellation import cancel_and_wait
-from steersman_common.containeroptions import valid_options_of
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.phase import has_finished, outcome
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status
+from steersman_common.pods.containeroptions import valid_options_of
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

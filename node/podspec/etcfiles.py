@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from net.dns.resolvconf import ResolverConfig, reachable_from_pods
 from steersman.types.core import Pod
-from steersman_common.containeroptions import HOST_GATEWAY, valid_options_of
-from steersman_common.ipfamilies import family_of
 from steersman_common.kubelet.hostnames import fqdn, hostname
+from steersman_common.network.ipfamilies import family_of
+from steersman_common.pods.containeroptions import HOST_GATEWAY, valid_options_of
 
 MAX_NAMESERVERS = 3  # glibc ignores any further nameservers
 MAX_SEARCH_PATHS = 32

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 from node.runtime.interface import Resources
 from steersman.types.core import Container, Pod
-from steersman_common.podresources import (
+from steersman_common.pods.resources import (
     BEST_EFFORT,
     GUARANTEED,
     as_integers,

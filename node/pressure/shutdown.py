@@ -19,9 +19,9 @@ from typing import Final, Protocol
 from node.pods.host import PodHost
 from node.pods.worker import PodWorker
 from node.settings.pressure import ShutdownPeriods
-from steersman_common.cancellation import cancel_and_wait
 from steersman_common.kubelet.admission import is_critical
 from steersman_common.kubelet.status import NODE_SHUTDOWN
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

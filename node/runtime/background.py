@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 T = TypeVar("T")
 

@@ -27,7 +27,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol, Self, TypeAlias
 
-from steersman_common.containeroptions import Healthcheck
 from steersman_common.images.errors import Cause
 from steersman_common.images.logins import Credentials
 from steersman_common.kubelet.mounts import Device as Device  # noqa: PLC0414 - part of this interface
@@ -35,6 +34,7 @@ from steersman_common.kubelet.mounts import Mount as Mount  # noqa: PLC0414
 from steersman_common.kubelet.mounts import absolute as absolute  # noqa: PLC0414
 from steersman_common.kubelet.security import Security as Security  # noqa: PLC0414
 from steersman_common.kubelet.state import ProcessUser as ProcessUser  # noqa: PLC0414
+from steersman_common.pods.containeroptions import Healthcheck
 
 
 class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime

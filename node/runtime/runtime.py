@@ -62,7 +62,7 @@ from node.runtime.oci.seccomp import SeccompProfiles
 from node.runtime.stdio import attachments, logreader
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
-from steersman_common.limits import allow_all_open_files
+from steersman_common.process.limits import allow_all_open_files
 
 
 class ContainerdRuntime:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from steersman import quantity
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 MEMORY, STORAGE, INODES, PIDS = "memory", "ephemeral-storage", "inodes", "pids"
 # The resource that each signal measures. Memory comes first, because it is reclaimed first.

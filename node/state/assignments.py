@@ -28,8 +28,8 @@ from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAtta
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.admission import NodeLabels
-from steersman_common.references import claim_names, config_map_names, secret_names
-from steersman_common.trash import TrashedVolume
+from steersman_common.pods.references import claim_names, config_map_names, secret_names
+from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from steersman.document import Document
-from steersman_common import versions
+from steersman_common.cluster import versions
 
 # Kubernetes' scheduler places a pod that uses one of these features only on a node that declares it.
 DECLARED: Final = (

@@ -22,11 +22,12 @@ from node.status.features import feature_fields
 from steersman import quantity
 from steersman.document import Document
 from steersman.version import KUBERNETES_VERSION, VERSION
-from steersman_common import conditionfields, podencryption
-from steersman_common.conditionfields import ConditionFields, PodNetworkProblem
 from steersman_common.kubelet.nodeconditions import node_conditions
-from steersman_common.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
-from steersman_common.room import DiskFloor, DiskFloors
+from steersman_common.network import podencryption
+from steersman_common.network.nodebalancer import PORTS_IN_USE, PortsInUse, format_ports
+from steersman_common.nodes import conditionfields
+from steersman_common.nodes.conditionfields import ConditionFields, PodNetworkProblem
+from steersman_common.volumes.room import DiskFloor, DiskFloors
 
 MAX_IMAGES = 50  # the status lists only the largest images, as the kubelet's does
 POD_NETWORK_PROBLEM = PodNetworkProblem.TYPE

@@ -20,9 +20,9 @@ from node.network.dataplane import DataPlane
 from node.pods.host import PodHost
 from node.status.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from steersman.clock import rfc3339
-from steersman_common import podencryption
-from steersman_common.nodebalancer import PORTS_IN_USE
-from steersman_common.room import DiskFloor
+from steersman_common.network import podencryption
+from steersman_common.network.nodebalancer import PORTS_IN_USE
+from steersman_common.volumes.room import DiskFloor
 
 log = logging.getLogger(__name__)
 

@@ -1,4 +1,4 @@
-"""Packs and unpacks volumes with tar. `steersman_common.volumearchives` defines the format."""
+"""Packs and unpacks volumes with tar. `steersman_common.volumes.archives` defines the format."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from node.volumes.longpaths import LongPaths
-from steersman_common import volumearchives as archives
+from steersman_common.volumes import archives
 
 CHUNK: Final = 256 << 10  # bytes
 ERROR_TAIL: Final = 1000  # how much of tar's error output is reported

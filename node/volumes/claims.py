@@ -16,9 +16,9 @@ from node.volumes.provisioned import KeepFree
 from steersman.types.core import Pod, Volume
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
-from steersman_common.intree import DRIVERS
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.references import claim_name, claim_names
+from steersman_common.pods.intree import DRIVERS
+from steersman_common.pods.references import claim_name, claim_names
 
 Plugins = Mapping[str, VolumePlugin]  # by source
 

@@ -26,8 +26,8 @@ from node.volumes.interface import make_directory
 from node.volumes.room import Allowance, Room
 from steersman._files import sync_directory
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import COPY_OF, RESERVED, SIZE, WATCHED, is_local
-from steersman_common.room import NoRoomError
+from steersman_common.volumes.local import COPY_OF, RESERVED, SIZE, WATCHED, is_local
+from steersman_common.volumes.room import NoRoomError
 
 
 def is_clone(volume: PersistentVolume) -> bool:

@@ -18,7 +18,7 @@ from typing import Final
 
 from node.host.commands import run
 from node.volumes import archives
-from steersman_common.volumearchives import environment
+from steersman_common.volumes.archives import environment
 
 COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
 ENDS_WITH_AGENT: Final = ("setpriv", "--pdeathsig", "KILL")

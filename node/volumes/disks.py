@@ -18,8 +18,8 @@ from typing import Final
 
 from node.volumes import seenmounts
 from steersman._files import write_atomically
-from steersman_common import mountpoints
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import mountpoints
 
 log = logging.getLogger(__name__)
 

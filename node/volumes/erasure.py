@@ -19,8 +19,8 @@ from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, Format, PathUser
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import ADOPTED, LAYOUT
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.local import ADOPTED, LAYOUT
+from steersman_common.volumes.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

@@ -17,8 +17,8 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, inventory, pathusers, provisioned, staging
 from steersman.types.core import Pod, Volume
-from steersman_common import mountpoints
-from steersman_common.localvolumes import DEFAULT_PARENT, SHARED_PATH, is_local
+from steersman_common.volumes import mountpoints
+from steersman_common.volumes.local import DEFAULT_PARENT, SHARED_PATH, is_local
 
 log = logging.getLogger(__name__)
 

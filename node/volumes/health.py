@@ -1,6 +1,6 @@
 """Watches the volumes that were provisioned on this node, reports their state, and repairs those that turned read-only.
 
-The control plane keeps each report in annotations of the PersistentVolume (`steersman_common.localvolumes`), so the record that
+The control plane keeps each report in annotations of the PersistentVolume (`steersman_common.volumes.local`), so the record that
 a volume has data outlives this node's disk. A state is reported until the PersistentVolume shows it, so reports need no
 acknowledgement. Each volume is checked in a thread of its own: a disk that hangs delays no other volume.
 """
@@ -19,9 +19,9 @@ from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import claims, diskimage, disks, inventory, provisioned, shared
 from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.trash import RESTORED_FROM
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import HostPathVolumeSource
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import is_local
+from steersman_common.volumes.local import is_local
 
 
 def check(source: HostPathVolumeSource, surroundings: Surroundings) -> None:

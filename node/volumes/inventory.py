@@ -20,8 +20,8 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
-from steersman_common.localvolumes import DEFAULT_PARENT, DIRECTORY, IMAGE, LOSS_ACCEPTED, SIZE
-from steersman_common.volumedata import data_id
+from steersman_common.volumes.data import data_id
+from steersman_common.volumes.local import DEFAULT_PARENT, DIRECTORY, IMAGE, LOSS_ACCEPTED, SIZE
 
 log = logging.getLogger(__name__)
 

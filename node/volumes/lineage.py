@@ -1,4 +1,4 @@
-"""Keeps the lineage of a volume's data (`steersman_common.lineage`) in its description file (`inventory`).
+"""Keeps the lineage of a volume's data (`steersman_common.volumes.lineage`) in its description file (`inventory`).
 
 An agent of 0.5.0 or older does not record writes. It rewrites the description of each volume that it serves, and
 so drops the lineage. After a rollback, a lineage is therefore unknown and never wrong.
@@ -18,9 +18,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned, shared
 from steersman._files import sync_directory, write_atomically
 from steersman.clock import SystemEntropy
-from steersman_common.lineage import Lineage
-from steersman_common.localvolumes import LOSS_ACCEPTED
-from steersman_common.volumelisting import lineage_in
+from steersman_common.volumes.lineage import Lineage
+from steersman_common.volumes.listing import lineage_in
+from steersman_common.volumes.local import LOSS_ACCEPTED
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import is_local
+from steersman_common.volumes.local import is_local
 
 
 @dataclass(slots=True)

@@ -8,9 +8,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.provisioned import to_delete
 from steersman.types.core import Pod, Volume
 from steersman_common.gate.erasing import PathUser
-from steersman_common.localvolumes import is_local, node_of
-from steersman_common.mountpoints import normalized
-from steersman_common.references import claim_name
+from steersman_common.pods.references import claim_name
+from steersman_common.volumes.local import is_local, node_of
+from steersman_common.volumes.mountpoints import normalized
 
 _links: dict[str, str] = {}  # by path: the part of a provisioned volume to which its symbolic links lead
 

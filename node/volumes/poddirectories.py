@@ -16,7 +16,7 @@ from steersman import quantity
 from steersman.types.core import Pod, Volume
 from steersman_common.kubelet.payload import group_of
 from steersman_common.kubelet.sources import Sources
-from steersman_common.podresources import enforced_limits
+from steersman_common.pods.resources import enforced_limits
 
 
 def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:

@@ -43,7 +43,7 @@ from steersman._files import sync_directory, write_atomically
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import (
+from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
     ADOPTED,
     DIRECTORY,
@@ -56,7 +56,7 @@ from steersman_common.localvolumes import (
     WATCHED,
     is_local,
 )
-from steersman_common.trash import RESTORED_FROM
+from steersman_common.volumes.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)
 

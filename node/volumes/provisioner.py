@@ -16,8 +16,8 @@ from node.volumes.provisioned import RETRY_S, path_of, to_delete
 from node.volumes.room import Room
 from steersman.types.core import Pod
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import is_local, name_on_node
-from steersman_common.room import NoRoomError, Space
+from steersman_common.volumes.local import is_local, name_on_node
+from steersman_common.volumes.room import NoRoomError, Space
 
 log = logging.getLogger(__name__)
 

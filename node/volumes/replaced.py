@@ -17,8 +17,8 @@ from node.volumes import lineage, provisioned, staging
 from steersman._files import write_atomically
 from steersman.clock import SystemEntropy
 from steersman.v1 import node_pb2
-from steersman_common.lineage import Lineage
-from steersman_common.volumedata import data_id
+from steersman_common.volumes.data import data_id
+from steersman_common.volumes.lineage import Lineage
 
 NOTE_PREFIX: Final = ".replaced-"
 

@@ -7,7 +7,7 @@ the disk's free bytes and inodes while the data is written, and once more at the
 Pods may fill the disk meanwhile. The allowance then fails too, and the trash and evictions wait until the temporary
 data is deleted (`Room.is_writing`).
 
-Members and `steer` write to the same disks. They read the floors from the Node (`steersman_common.room`).
+Members and `steer` write to the same disks. They read the floors from the Node (`steersman_common.volumes.room`).
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from typing import Final, NamedTuple
 
 from node.volumes import diskimage, trashfiles
 from steersman.clock import Clock
-from steersman_common.room import DiskFloor, NoRoomError, Space, disk_id, is_on_disk, mebibytes, shortage
-from steersman_common.trash import TRASHED, TrashedVolume
+from steersman_common.volumes.room import DiskFloor, NoRoomError, Space, disk_id, is_on_disk, mebibytes, shortage
+from steersman_common.volumes.trash import TRASHED, TrashedVolume
 
 # With less than this margin free, a disk is about to be full. It has to last from one check of the trash to the next.
 MARGIN_SHARE: Final = 0.05

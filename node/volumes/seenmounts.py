@@ -15,7 +15,7 @@ from typing import Final
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from steersman._files import write_atomically
-from steersman_common import mountpoints
+from steersman_common.volumes import mountpoints
 
 log = logging.getLogger(__name__)
 

@@ -16,8 +16,8 @@ from node.volumes.staging import image_at
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Mount
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of
-from steersman_common.volumebuilder import shared_image_message
+from steersman_common.volumes.builder import shared_image_message
+from steersman_common.volumes.local import COPY_OF, LAYOUT, LOSS_ACCEPTED, node_of
 
 
 def is_shared(volume: PersistentVolume) -> bool:

@@ -27,12 +27,12 @@ from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, PathUser
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, disks, provisioned, shared, staging
 from node.volumes.usage import tree_size
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 
 
 def volume_of(trashed: TrashedVolume) -> PersistentVolume:

@@ -26,16 +26,26 @@ DEPRECATED = (
     "networkpolicies",
 )
 _COMPOSE = ("builds", "containers", "convert", "networking", "notes", "project", "running", "scheduling", "storage")
-_IN_COMMON = (
-    *DEPRECATED,
-    "changes",
-    "gojson",
-    "references",
-    "snapshots",
-    "images",
-    "images.packing",
-    "images.reference",
-)
+_IN_COMMON = {
+    "annotations": "annotations",
+    "cancellation": "process.cancellation",
+    "changes": "changes",
+    "csivolumes": "volumes.csi",
+    "eventloop": "process.eventloop",
+    "gojson": "text.gojson",
+    "images": "images",
+    "images.packing": "images.packing",
+    "images.reference": "images.reference",
+    "intree": "pods.intree",
+    "labels": "labels",
+    "limits": "process.limits",
+    "localvolumes": "volumes.local",
+    "logs": "process.logs",
+    "mesh": "network.mesh",
+    "networkpolicies": "network.networkpolicies",
+    "references": "pods.references",
+    "snapshots": "backups.snapshots",
+}
 _IN_CLI = (
     "compose",
     *(f"compose.{name}" for name in _COMPOSE),
@@ -49,7 +59,7 @@ _IN_CLI = (
     "packages.repositories",
 )
 MOVED = {
-    **{f"steersman.{name}": f"steersman_common.{name}" for name in _IN_COMMON},
+    **{f"steersman.{name}": f"steersman_common.{target}" for name, target in _IN_COMMON.items()},
     **{f"steersman.{name}": f"steersman_cli.{name}" for name in _IN_CLI},
     "steersman.cli": "steersman_cli",
     "steersman.cli.__main__": "steersman_cli.__main__",

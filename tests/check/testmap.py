@@ -15,6 +15,7 @@ _POD_LIFECYCLE = ("e2e/test_containers.py", "e2e/test_jobs.py")
 TESTS: Final[dict[str, tuple[str, ...]]] = {
     # The member.
     "control/__init__.py": ("integration/api/test_member.py",),
+    "control/localsockets.py": ("integration/api/test_member.py", "integration/cluster"),
     "control/main.py": ("integration/api/test_member.py", "integration/cluster"),
     "control/admission/": ("integration/conformance", "integration/policies", "sim/simulation/test_policies.py"),
     "control/api/": ("integration/api/test_member.py", "integration/api/test_strangers.py"),
@@ -150,16 +151,13 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_CLI}/volumes/": ("integration/rest/test_volume_commands.py", "e2e/test_interrupted_move.py"),
     # Libraries.
     f"{_COMMON}/": ("sim/controllers", "sim/cli", "integration/agent/test_session.py", "e2e/test_containers.py"),
-    f"{_COMMON}/backup": ("integration/backup",),
+    f"{_COMMON}/backups/": ("integration/backup",),
     f"{_COMMON}/checks/": ("integration/doctor",),
-    f"{_COMMON}/eventloop": ("integration/test_eventloop.py",),
+    f"{_COMMON}/process/eventloop": ("integration/test_eventloop.py",),
     f"{_COMMON}/images/": ("integration/images", "integration/runtime/test_pull.py"),
     f"{_COMMON}/kubelet/": ("integration/runtime/test_nested_mounts.py", "sim/controllers", *_POD_LIFECYCLE),
-    f"{_COMMON}/lineage": ("integration/volumes",),
-    f"{_COMMON}/localvolumes": ("integration/volumes",),
-    f"{_COMMON}/networkpolicies": ("integration/net/test_networkpolicies.py",),
-    f"{_COMMON}/trash": ("integration/volumes",),
-    f"{_COMMON}/volume": ("integration/volumes",),
+    f"{_COMMON}/network/networkpolicies": ("integration/net/test_networkpolicies.py",),
+    f"{_COMMON}/volumes/": ("integration/volumes",),
     "sdk/": ("sim/sdk", "integration/api/test_member.py", "integration/clients", "e2e/test_sdk.py"),
     "sdk/steersman/_reconciliation/": ("sim/controllers",),
     "sdk/steersman/_testing/": ("integration/testcluster",),

@@ -207,8 +207,8 @@ steersman.compose.containers.command_in: '(command, environment, directory)'
 steersman.compose.containers.container: '(name, service, image, notes)'
 steersman.compose.containers.gpu_count: steersman_cli.compose._gpus.gpu_count
 steersman.compose.containers.gpu_environment: steersman_cli.compose._gpus.gpu_environment
-steersman.compose.containers.health_command: steersman_common.containeroptions.health_command
-steersman.compose.containers.parse_duration: steersman_common.durations.parse_duration
+steersman.compose.containers.health_command: steersman_common.pods.containeroptions.health_command
+steersman.compose.containers.parse_duration: steersman_common.text.durations.parse_duration
 steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
@@ -846,7 +846,7 @@ steersman.snapshots.ETCD_MARK: value
 steersman.snapshots.ETCD_MARK_AT: value
 steersman.snapshots.FORMAT: value
 steersman.snapshots.FRAME: value
-steersman.snapshots.Floor: steersman_common.room.Floor
+steersman.snapshots.Floor: steersman_common.volumes.room.Floor
 steersman.snapshots.HEADER: value
 steersman.snapshots.MAGIC: value
 steersman.snapshots.MAX_FRAME_BYTES: value

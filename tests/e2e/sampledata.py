@@ -16,8 +16,8 @@ from steersman.document import Document
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
-from steersman_common import localvolumes as local
-from steersman_common.volumelisting import Volume
+from steersman_common.volumes import local
+from steersman_common.volumes.listing import Volume
 from tests.e2e.raised import Lab, eventually
 from tests.support.restic import create_repository
 

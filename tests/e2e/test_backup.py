@@ -99,7 +99,7 @@ def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace
     lab.steer(*restore)
     follow(lab, done.stderr, "backup.restore: steer backup restore {} --claim {}/{}", *flags)
     assert rows("data-db-0") == rows("data-db-1") == rows(released) == "old-rows\n"
-    command = follow(lab, done.stderr, "steersman_common.trash: steer volume restore {} --claim {}-{}")
+    command = follow(lab, done.stderr, "volumes.trash: steer volume restore {} --claim {}-{}")
     assert rows(command[command.index("--claim") + 1]) == "new-rows\n"
 
 

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 from tests.e2e.advice import follow
 from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
 from tests.e2e.datahistories.world import World

@@ -6,7 +6,7 @@ import json
 import subprocess
 from pathlib import Path
 
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 from tests.e2e.advice import follow
 from tests.e2e.raised import STEER, Lab, eventually
 from tests.e2e.sampledata import database, scale, start_database
@@ -34,7 +34,7 @@ def test_the_advice_of_move_and_replace_keeps_the_data(lab: Lab, namespace: str)
     scale(lab, namespace, 0)
     warning = lab.run("replace", "--force", "-f", "-", stdin=empty).stderr
     eventually(lambda: lab.client.get(TrashedVolume, volume), "the volume is in the trash")
-    second = follow(lab, warning, "steersman_common.trash: steer volume restore {} --claim {}-{}")[4]
+    second = follow(lab, warning, "volumes.trash: steer volume restore {} --claim {}-{}")[4]
     assert lab.client.get("persistentvolumeclaims", second, namespace)["spec"]["volumeName"] == volume
 
 

@@ -12,7 +12,7 @@ import pytest
 from steersman import ApiError
 from steersman.document import Document
 from steersman_cli.volumes.recovery import VolumeError
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 from tests.e2e.advice import follow
 from tests.e2e.datahistories.cluster import LAB_FLAGS, SmallDiskLab
 from tests.e2e.datahistories.steps.applications import CHART
@@ -24,7 +24,7 @@ from tests.kubectl.versions import chosen
 
 pytestmark = pytest.mark.suite("data")
 
-FROM_TRASH = "steersman_common.trash: steer volume restore {} --claim {}-{}"
+FROM_TRASH = "volumes.trash: steer volume restore {} --claim {}-{}"
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +104,7 @@ def test_no_pod_starts_on_a_half_finished_overwrite(lab: Lab, namespace: str, cl
     start_pod(lab, claim)
     message = event(lab, namespace, "a mix")
     assert "a mix" in refusal(lab, *restore)
-    follow(lab, message, "steersman_common.volumedata: steer annotate pvc {} {}-")
+    follow(lab, message, "volumes.data: steer annotate pvc {} {}-")
     lab.wait_ready(namespace, "user")
     follow(lab, refusal(lab, *restore, "--overwrite"), "volumes.placement: steer delete {}")
     moved = lab.run(*restore, "--overwrite", "--to", claim.target)
@@ -120,7 +120,7 @@ def test_no_pod_starts_on_a_half_finished_overwrite(lab: Lab, namespace: str, cl
 def test_the_servers_guard_a_volume_that_is_in_use(lab: Lab, namespace: str, claim: Claim) -> None:
     claim.annotate({local.MOVING_TO: claim.target})
     start_pod(lab, claim)
-    follow(lab, event(lab, namespace, "being moved"), "steersman_common.localvolumes: steer annotate pv {} {}-")
+    follow(lab, event(lab, namespace, "being moved"), "volumes.local: steer annotate pv {} {}-")
     lab.wait_ready(namespace, "user")
     with pytest.raises(ApiError, match="uses the volume"):
         claim.annotate({local.MOVING_TO: claim.target})
@@ -205,7 +205,7 @@ def test_a_rollback_without_its_data_changes_nothing(lab: Lab, namespace: str, c
 
 def test_missing_data_is_restored_or_given_up(lab: Lab, namespace: str, claim: Claim, flags: tuple) -> None:
     back_up(lab, flags)
-    follow(lab, lose(lab, claim), "steersman_common.localvolumes: steer backup restore --claim {}/{}", *flags)
+    follow(lab, lose(lab, claim), "volumes.local: steer backup restore --claim {}/{}", *flags)
     assert claim.files(claim.source) == ["rows"]
     lose(lab, claim)
     follow(lab, refusal(lab, *claim.command), "volumes.moving: steer backup restore --claim {}", *flags)
@@ -217,7 +217,7 @@ def test_missing_data_is_restored_or_given_up(lab: Lab, namespace: str, claim: C
     output = refusal(lab, "backup", "restore", back_up(lab, flags)["id"], f"--claim={namespace}/{claim.name}", *flags)
     follow(lab, output, "backup.choice: steer backup restore {} --{}", *flags)
     assert claim.files(claim.source) == ["rows"]
-    follow(lab, lose(lab, claim), "steersman_common.localvolumes: steer volume accept-loss {}")
+    follow(lab, lose(lab, claim), "volumes.local: steer volume accept-loss {}")
     start_pod(lab, claim)
     lab.wait_ready(namespace, "user")
 
@@ -261,7 +261,7 @@ def test_a_live_copy_is_reported_until_it_is_accepted(lab: Lab, namespace: str, 
     lab.steer("annotate", "-n", namespace, "pod/user", f"{hook}/command=false", f"{hook}/on-error=Continue")
     assert not back_up(lab, flags)["consistent"]
     why = ("why", f"pvc/{claim.name}", "-n", namespace)
-    follow(lab, " ".join(lab.run(*why).stdout.split()), "steersman_common.backups: steer annotate pvc {} {}=true")
+    follow(lab, " ".join(lab.run(*why).stdout.split()), "backups.results: steer annotate pvc {} {}=true")
     assert "live copy" not in lab.run(*why).stdout
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from steersman.types import Node
-from steersman_common.podencryption import published_keys
+from steersman_common.network.podencryption import published_keys
 from tests.e2e.raised import Lab, eventually, own_topology, pod
 
 pytestmark = [pytest.mark.suite("kernel"), pytest.mark.needs("guest")]

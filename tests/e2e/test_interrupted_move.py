@@ -14,7 +14,7 @@ from steersman.types import Node
 from steersman_cli.volumes import placement, transfer
 from steersman_cli.volumes.moving import move
 from steersman_cli.volumes.recovery import CLAIMS, VolumeError
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.sampledata import Claim
 from tests.interruptions import Scenario, interrupt_each_step, run

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from steersman.types import Node, Service
-from steersman_common import mesh
-from steersman_common.ipfamilies import host_port
+from steersman_common.network import mesh
+from steersman_common.network.ipfamilies import host_port
 from tests.e2e import labs
 from tests.e2e.mesh import check_mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service

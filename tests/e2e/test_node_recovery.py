@@ -15,7 +15,7 @@ from lab.drill.applications import BUSYBOX, stateful_set
 from lab.restrictions import BACKUP_DIRECTORY
 from steersman.document import Document
 from steersman.types import Node
-from steersman_common.localvolumes import OTHER_COPY_FOUND
+from steersman_common.volumes.local import OTHER_COPY_FOUND
 from tests.e2e.advice import advised, follow
 from tests.e2e.raised import STEER, Lab, eventually, own_topology
 from tests.e2e.sampledata import database, repository_flags, start_database

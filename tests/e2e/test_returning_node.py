@@ -89,7 +89,7 @@ def test_newer_data_is_adopted(outage: Outage) -> None:
     assert f"{NODE} has newer data" in " ".join(lab.steer("why", "pvc/changed").split())
     output = refusal(lab, "volume", "move", "changed", "--to", NODE)
     assert "volume delete" not in output
-    arguments = follow(lab, output, "steersman_common.volumecopies: steer volume adopt {} --node={} --claim {}")
+    arguments = follow(lab, output, "volumes.copies: steer volume adopt {} --node={} --claim {}")
     assert in_claim(lab, arguments[arguments.index("--claim") + 1], "cat /data/rows") == "new\n"
 
 

@@ -32,8 +32,8 @@ from typing import Any
 from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_common.localvolumes import DEFAULT_PARENT, LAYOUT
-from steersman_common.trash import PERIOD
+from steersman_common.volumes.local import DEFAULT_PARENT, LAYOUT
+from steersman_common.volumes.trash import PERIOD
 from tests.e2e.raised import POLL_S, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (

@@ -7,7 +7,7 @@ from tests.support.patience import PATIENCE_S
 
 ECHOES = """
 import asyncio, time, grpc
-from steersman_common.eventloop import EventLoop
+from steersman_common.process.eventloop import EventLoop
 
 async def echo(_, context):
     while (message := await context.read()) is not grpc.aio.EOF:

@@ -36,10 +36,10 @@ AREAS: Final = (
     Area(
         "volumes and trash",
         (
-            "common/steersman_common/lineage.py",
-            "common/steersman_common/trash.py",
-            "common/steersman_common/volumecopies.py",
-            "common/steersman_common/volumedata.py",
+            "common/steersman_common/volumes/lineage.py",
+            "common/steersman_common/volumes/trash.py",
+            "common/steersman_common/volumes/copies.py",
+            "common/steersman_common/volumes/data.py",
             "control/controllers/storage/reclaiming.py",
             "control/controllers/storage/trash.py",
             "node/volumes/lineage.py",
@@ -47,9 +47,9 @@ AREAS: Final = (
             "node/volumes/trash*.py",
         ),
         (
-            "tests/unit/common/test_lineage.py",
-            "tests/unit/common/test_volumecopies.py",
-            "tests/unit/common/test_volumedata.py",
+            "tests/unit/common/volumes/test_lineage.py",
+            "tests/unit/common/volumes/test_copies.py",
+            "tests/unit/common/volumes/test_data.py",
             f"{_UNIT}/controllers/storage",
             "tests/unit/node/volumes",
         ),

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from node.host import mounts
-from steersman_common.mountpoints import unescaped
+from steersman_common.volumes.mountpoints import unescaped
 
 POLL_S: Final = 0.25
 IDLE_LIMIT_S: Final = 20.0  # between two messages of a job

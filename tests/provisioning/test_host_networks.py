@@ -18,7 +18,7 @@ from lab import network
 from lab.balancer import enter_network
 from lab.registry_images import in_thread
 from lab.topology import Host
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import AWAIT_NETWORKD, STEER, WITHOUT_UDEV, everywhere, give, join, steer
 from tests.provisioning.plays import RELEASE, ROOT, Site, variants

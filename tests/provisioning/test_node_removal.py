@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from steersman_common.localvolumes import DEFAULT_PARENT
+from steersman_common.volumes.local import DEFAULT_PARENT
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, Site
 

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from tests.reference.markdown import code_list, prose, table
 
 ROOT = Path(__file__).resolve().parents[2]
-GENERIC_HISTOGRAM = "steersman_common.histogram"  # defines a metric class, but no metric
+GENERIC_HISTOGRAM = "steersman_common.process.histogram"  # defines a metric class, but no metric
 CLAIM_LABELS = ("namespace", "persistentvolumeclaim")
 CONSTRUCTORS = {
     name: kind.lower()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from steersman_common import versions
+from steersman_common.cluster import versions
 
 # The commit of each version, the newest first.
 RELEASES: Final = {

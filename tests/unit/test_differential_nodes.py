@@ -11,7 +11,7 @@ from functools import cache
 import pytest
 
 from control.registry.schemas import Schema, published
-from steersman_common.podfeatures import FEATURES
+from steersman_common.pods.podfeatures import FEATURES
 from tests.check.parts import ROOT
 from tests.differential.engine.documents import ABSENT, walk
 from tests.differential.nodes import accepted, specs

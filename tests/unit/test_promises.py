@@ -12,7 +12,7 @@ import pytest
 
 from control.registry import unsupported
 from steersman.version import VERSION
-from steersman_common import podfeatures
+from steersman_common.pods import podfeatures
 from tests.support.releases import RELEASES
 
 ROOT = Path(__file__).resolve().parents[2]

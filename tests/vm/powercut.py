@@ -24,7 +24,7 @@ from threading import Barrier, Thread
 from node.host.commands import run
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned
-from steersman_common.localvolumes import SIZE, WATCHED
+from steersman_common.volumes.local import SIZE, WATCHED
 from tests.support.patience import wait_until
 
 CUTS = 5

@@ -39,8 +39,8 @@ from steersman.clock import parse_time
 from steersman.document import Document
 from steersman_cli.backup.restic import BackupError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
-from steersman_common import snapshots
-from steersman_common.scratch import scratch_directory
+from steersman_common.backups import snapshots
+from steersman_common.process.scratch import scratch_directory
 
 FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
 TAG: Final = "steersman"
@@ -79,7 +79,7 @@ class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
     node: str
     part: Part
     live_reason: str = ""
-    lineage: str = ""  # see `steersman_common.lineage`; "": unknown
+    lineage: str = ""  # see `steersman_common.volumes.lineage`; "": unknown
     live_accepted: bool = False  # whether the claim accepted live copies
 
     @property

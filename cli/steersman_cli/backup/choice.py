@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from steersman_common.savedcopies import Holder, SavedCopy, newest, newest_consistent
-from steersman_common.shell import shell_command
+from steersman_common.backups.savedcopies import Holder, SavedCopy, newest, newest_consistent
+from steersman_common.text.shell import shell_command
 
 SUFFIX_LENGTH: Final = 4  # the random characters at the end of a backup's ID
 

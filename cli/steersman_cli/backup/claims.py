@@ -36,10 +36,10 @@ from steersman_cli.volumes import moving, placement, recovery, transfer, verific
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
-from steersman_common import localvolumes as local
-from steersman_common import trash, volumebuilder
 from steersman_common.notfound import or_none
-from steersman_common.volumedata import (
+from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes import local, trash
+from steersman_common.volumes.data import (
     DATA_ID,
     RESTORING,
     SWAPPING,
@@ -51,7 +51,7 @@ from steersman_common.volumedata import (
     unfinished_restore_advice,
     volume_state,
 )
-from steersman_common.volumelisting import MISSING, ORPHANED, Volume, compare
+from steersman_common.volumes.listing import MISSING, ORPHANED, Volume, compare
 
 TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
 RESTORED_TO: Final = (

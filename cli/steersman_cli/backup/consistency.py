@@ -16,7 +16,7 @@ from typing import NamedTuple
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_common.references import claim_name, claim_names
+from steersman_common.pods.references import claim_name, claim_names
 
 
 class Reading(NamedTuple):

@@ -23,9 +23,9 @@ from typing import Any, Final
 from steersman.document import Document
 from steersman_cli.backup import helm
 from steersman_cli.backup.selection import of_kind
-from steersman_common import localvolumes as local
-from steersman_common import savedobjects as objects
+from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
+from steersman_common.volumes import local
 
 NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"
 NAMES_A_NAMESPACE: Final = re.compile(rf"(?i).*namespace(s|override)?|-n|matchNames|{NAMESPACE_LABEL}")

@@ -33,9 +33,10 @@ from steersman_cli.backup.selection import NO_DATA_YET, Group, bound_claim, clai
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import transfer
 from steersman_cli.volumes.transfer import Progress
-from steersman_common import backups, snapshots
-from steersman_common.scratch import scratch_directory
-from steersman_common.volumedata import State, volume_state
+from steersman_common.backups import results as backups
+from steersman_common.backups import snapshots
+from steersman_common.process.scratch import scratch_directory
+from steersman_common.volumes.data import State, volume_state
 
 PAGE: Final = 500  # objects per request
 SMALL_PAGE: Final = 16  # so many of the largest objects fit into a response

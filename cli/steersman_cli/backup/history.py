@@ -21,8 +21,8 @@ from steersman_cli.backup import catalog, choice, images
 from steersman_cli.backup.catalog import DAMAGED, Backup, DamagedError, SavedVolume, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import of_kind
-from steersman_common.savedcopies import Holder, Quality, SavedCopy
-from steersman_common.volumedata import data_id
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.volumes.data import data_id
 
 READERS: Final = 4  # how many backups are opened at once; each restic needs about 100 MiB
 NO_VOLUMES: Final = (catalog.CLUSTER_FILE, images.FILE)

@@ -10,9 +10,9 @@ from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.backup.catalog import Backup, TrashedData
 from steersman_cli.backup.selection import claim_key, of_kind
-from steersman_common.savedcopies import Holder
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumedata import awaited_backup, data_id
+from steersman_common.backups.savedcopies import Holder
+from steersman_common.volumes.data import awaited_backup, data_id
+from steersman_common.volumes.trash import TrashedVolume
 
 MAX_AWAITED: Final = 3  # backups that one namespace's unfinished restores keep; its users can write that annotation
 

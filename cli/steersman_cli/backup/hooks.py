@@ -20,7 +20,7 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman.v1 import streams_pb2
 from steersman_cli.backup.restic import BackupError
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 PRE, POST = "pre", "post"
 DEFAULT_TIMEOUT: Final = "30s"

@@ -15,7 +15,7 @@ from steersman_cli.images import archives, transfer
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.images.reference import Reference, parse
-from steersman_common.scratch import scratch_directory
+from steersman_common.process.scratch import scratch_directory
 
 FILE: Final = "images.tar"
 ALL: Final = "the cluster's images"  # the subject of a manifest's failure that affects all images

@@ -13,7 +13,7 @@ import msgspec
 from steersman_cli.backup.catalog import COMPLETE
 from steersman_cli.backup.history import Entry
 from steersman_cli.volumes.transfer import format_size
-from steersman_common.savedcopies import Quality, SavedCopy
+from steersman_common.backups.savedcopies import Quality, SavedCopy
 
 HEADER: Final = ("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE", "LIVE-COPIES")
 MAX_NAMES: Final = 3  # the most claims that a row names

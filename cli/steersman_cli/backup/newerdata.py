@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from steersman_cli.backup.catalog import Backup
-from steersman_common.volumecopies import copies_of
-from steersman_common.volumelisting import BACKED_UP, Listing, Volume, from_backup
+from steersman_common.volumes.copies import copies_of
+from steersman_common.volumes.listing import BACKED_UP, Listing, Volume, from_backup
 
 
 def newer_data(backup: Backup, listing: Listing, namespace: str = "", claim: str = "") -> Iterator[str]:

@@ -24,8 +24,8 @@ from steersman_cli.backup.history import Entry, History
 from steersman_cli.backup.holders import Storage, awaited_backups
 from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
 from steersman_common import gate
-from steersman_common.durations import human_duration
 from steersman_common.gate.pruning import DELETED_PERIOD_S, DeletedAge, Facts, Prune
+from steersman_common.text.durations import human_duration
 
 ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
 MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)

@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from steersman_cli.backup import ownership
-from steersman_common.mountpoints import FSTAB, unmounted_in_fstab
+from steersman_common.volumes.mountpoints import FSTAB, unmounted_in_fstab
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (

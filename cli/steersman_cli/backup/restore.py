@@ -41,14 +41,14 @@ from steersman_cli.volumes import recovery, replacement, verification
 from steersman_cli.volumes.listing import visible_listing
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError
-from steersman_common import savedobjects as objects
+from steersman_common.backups import savedobjects as objects
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
 from steersman_common.notfound import or_none
-from steersman_common.references import claim_names
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned, swapping_message
-from steersman_common.volumelisting import MISSING, Volume, compare, from_backup
+from steersman_common.pods.references import claim_names
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.data import awaited_backup, belongs_to, is_provisioned, swapping_message
+from steersman_common.volumes.listing import MISSING, Volume, compare, from_backup
 
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"

@@ -25,10 +25,10 @@ from steersman.types import Node
 from steersman_cli.backup.restic import NoSpaceError, Restic
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.listing import list_trash
-from steersman_common.localvolumes import DEFAULT_PARENT
 from steersman_common.notfound import ignoring
-from steersman_common.room import Floor, Space, disk_id, floor_of, statvfs
-from steersman_common.volumelisting import Volume
+from steersman_common.volumes.listing import Volume
+from steersman_common.volumes.local import DEFAULT_PARENT
+from steersman_common.volumes.room import Floor, Space, disk_id, floor_of, statvfs
 
 BUFFERED_MAX: Final = 64 << 20  # bytes that restic may have read and not written yet: four of its pack files
 CACHE_BYTES: Final = 256 << 20  # the space that restic's cache needs: the index of a few terabytes

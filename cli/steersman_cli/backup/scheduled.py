@@ -43,8 +43,8 @@ from steersman_cli.backup.selection import label
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress
-from steersman_common.backupjob import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
-from steersman_common.backups import OPT_OUT
+from steersman_common.backups.job import STOP_S, WRITABLE_DIRECTORY, Report, Request, sftp_server
+from steersman_common.backups.results import OPT_OUT
 
 NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member

@@ -9,11 +9,11 @@ from typing import Final
 from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
-from steersman_common.backups import OPT_OUT
-from steersman_common.localvolumes import JOURNAL
-from steersman_common.references import claim_names
-from steersman_common.volumedata import SWAPPING, State, awaited_backup, is_provisioned, volume_state
-from steersman_common.volumelisting import MISSING, Volume, compare
+from steersman_common.backups.results import OPT_OUT
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.data import SWAPPING, State, awaited_backup, is_provisioned, volume_state
+from steersman_common.volumes.listing import MISSING, Volume, compare
+from steersman_common.volumes.local import JOURNAL
 
 NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
 

@@ -24,9 +24,9 @@ from steersman_cli.backup.history import History, copies_in, saved_volume
 from steersman_cli.backup.holders import holder_of
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key, label, of_kind
-from steersman_common.savedcopies import Holder, SavedCopy, newest, newest_consistent
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import awaited_backup, is_provisioned
+from steersman_common.backups.savedcopies import Holder, SavedCopy, newest, newest_consistent
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.data import awaited_backup, is_provisioned
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 

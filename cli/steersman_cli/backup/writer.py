@@ -19,9 +19,9 @@ from steersman.transport import Transport
 from steersman_cli.backup import helm
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.volumes import recovery
-from steersman_common import savedobjects as objects
+from steersman_common.backups import savedobjects as objects
+from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.savedobjects import RESTORE_MANAGER
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
 NO_STATUS: Final = (

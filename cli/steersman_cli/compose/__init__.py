@@ -13,5 +13,5 @@
     running.py      `up`: which services start or are replaced, and when
 
 A project is a namespace, so its services find each other by their names. The agent carries out the settings that
-Kubernetes has no field for: see `steersman_common.containeroptions`.
+Kubernetes has no field for: see `steersman_common.pods.containeroptions`.
 """

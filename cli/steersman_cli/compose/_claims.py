@@ -14,7 +14,7 @@ from typing import Final
 from steersman import quantity
 from steersman.document import Document
 from steersman_cli.compose import _binds
-from steersman_common.trash import RESTORED_CLAIM
+from steersman_common.volumes.trash import RESTORED_CLAIM
 
 PROJECT: Final = "compose.steersman.io/project"  # label of every object of a project
 SERVICE: Final = "compose.steersman.io/service"  # label of a service's pods

@@ -19,10 +19,10 @@ from steersman_cli import https
 from steersman_cli.compose import _states
 from steersman_cli.compose.convert import Conversion
 from steersman_cli.compose.notes import Finding
-from steersman_common import versions
-from steersman_common.containeroptions import RECENT_SINCE, valid_options_of
+from steersman_common.cluster import versions
 from steersman_common.newdefaults import STRICT_COMPOSE, is_on
 from steersman_common.notfound import ignoring, or_none
+from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 
 CONFIGZ_TIMEOUT_S: Final = 10
 

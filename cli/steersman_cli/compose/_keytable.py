@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from steersman_common.containeroptions import NamespaceKind
+from steersman_common.pods.containeroptions import NamespaceKind
 
 # The keys with which a service can join a namespace of another service.
 NAMESPACE_KEYS: Final[dict[NamespaceKind, str]] = {"network": "network_mode", "ipc": "ipc", "pid": "pid"}

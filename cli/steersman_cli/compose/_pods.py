@@ -14,10 +14,10 @@ from steersman_cli.compose import _privileges
 from steersman_cli.compose._sharing import Sharing
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import PodStorage, object_name
-from steersman_common import sysctls
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
-from steersman_common.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck
-from steersman_common.durations import parse_duration
+from steersman_common.pods import sysctls
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HOST_GATEWAY, ContainerOptions, Healthcheck
+from steersman_common.text.durations import parse_duration
 
 OTHER_LABELS: Final = "compose.steersman.io/labels"  # annotation of a pod: labels whose names Kubernetes does not allow
 LAB_MACHINE_ADDRESS: Final = "172.29.1.2"  # a lab's pods reach the machine's localhost at this address

@@ -7,7 +7,7 @@ from typing import Final, cast, get_args
 
 from steersman.document import Document
 from steersman_cli.compose.notes import Notes
-from steersman_common.containeroptions import TUN_DEVICE, Ulimit
+from steersman_common.pods.containeroptions import TUN_DEVICE, Ulimit
 
 _TRUE: Final = ("1", "t", "T", "true", "True", "TRUE")  # as Go parses them
 _FALSE: Final = ("0", "f", "F", "false", "False", "FALSE")

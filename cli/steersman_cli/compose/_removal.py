@@ -16,10 +16,10 @@ from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
-from steersman_common import exits
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.references import claim_names
-from steersman_common.shell import shell_command
+from steersman_common.pods import exits
+from steersman_common.pods.references import claim_names
+from steersman_common.text.shell import shell_command
 
 MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))

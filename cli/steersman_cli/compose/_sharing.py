@@ -16,9 +16,9 @@ from steersman_cli.compose._claims import PROJECT, SERVICE
 from steersman_cli.compose._keytable import NAMESPACE_KEYS
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project
-from steersman_common.containeroptions import Join, NamespaceKind
-from steersman_common.shell import shell_command
-from steersman_common.sysctls import IPC_PREFIXES
+from steersman_common.pods.containeroptions import Join, NamespaceKind
+from steersman_common.pods.sysctls import IPC_PREFIXES
+from steersman_common.text.shell import shell_command
 
 GROUP: Final = "compose.steersman.io/group"  # label of the pods that must be on one node: the name of one owner
 _HOSTNAME: Final = "kubernetes.io/hostname"

@@ -13,10 +13,10 @@ from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 from steersman_cli.compose._gpus import GPU
 from steersman_cli.compose.convert import CONFIG_HASH, PROJECT, SERVICE
-from steersman_common import exits
-from steersman_common.containeroptions import HEALTHY, valid_options_of
 from steersman_common.notfound import ignoring
-from steersman_common.shell import shell_command
+from steersman_common.pods import exits
+from steersman_common.pods.containeroptions import HEALTHY, valid_options_of
+from steersman_common.text.shell import shell_command
 
 POLL_S: Final = 0.2
 WORKLOADS: Final = ("deployments", "daemonsets", "jobs")

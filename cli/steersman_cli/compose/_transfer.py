@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 from steersman import streams
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman_common.scratch import scratch_directory
+from steersman_common.process.scratch import scratch_directory
 
 
 async def copy_in(client: AsyncClient, pod: str, source: Path, target: str, *, contents: bool, owners: bool) -> None:

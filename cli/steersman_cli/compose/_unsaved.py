@@ -21,7 +21,7 @@ from steersman.types import Pod
 from steersman_cli.compose import _imagevolumes, _inspection
 from steersman_cli.compose._claims import project_of
 from steersman_cli.compose._states import Service
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 # In /proc/self/mountinfo: a directory that the agent made for a VOLUME of the image, and its path in the container.
 _IMAGE_VOLUME: Final = re.compile(r"^\S+ \S+ \S+ \S*/volumes/\d+ (\S+)", re.MULTILINE)

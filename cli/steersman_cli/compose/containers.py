@@ -11,8 +11,8 @@ from steersman.document import Document
 from steersman_cli.compose import _privileges
 from steersman_cli.compose._gpus import GPU, gpu_count, gpu_environment
 from steersman_cli.compose.notes import Notes
-from steersman_common.containeroptions import health_command
-from steersman_common.durations import parse_duration
+from steersman_common.pods.containeroptions import health_command
+from steersman_common.text.durations import parse_duration
 
 # Docker's defaults, except for the interval: dependent services should not wait 30 s for the first check.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3

@@ -17,7 +17,7 @@ from steersman_cli.compose._isolation import policies as policies  # noqa: PLC04
 from steersman_cli.compose._isolation import shared_labels as shared_labels  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.storage import object_name
-from steersman_common import shell
+from steersman_common.text import shell
 
 GROUP_PREFIX: Final = "compose-"  # prefix of the DNS groups that represent shared networks
 _GROUP_LENGTH: Final = 45  # the rest of a label's 63 characters

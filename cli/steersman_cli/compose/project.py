@@ -16,8 +16,8 @@ from typing import Any, Final
 
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _keytable, _limits, _program, _sources
-from steersman_common import terminal
-from steersman_common.containeroptions import NamespaceKind
+from steersman_common.pods.containeroptions import NamespaceKind
+from steersman_common.text import terminal
 
 RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
 RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"

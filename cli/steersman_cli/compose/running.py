@@ -32,8 +32,11 @@ from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES  # noqa: F401 -
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
-from steersman_common import exits, newdefaults, notfound, savedobjects, shell
+from steersman_common import newdefaults, notfound
 from steersman_common.annotations import DNS_GROUP
+from steersman_common.backups import savedobjects
+from steersman_common.pods import exits
+from steersman_common.text import shell
 
 Say = Callable[[str], None]
 

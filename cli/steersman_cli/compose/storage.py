@@ -19,7 +19,7 @@ from steersman_cli.compose._claims import object_name as object_name  # noqa: PL
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
 from steersman_cli.compose.scheduling import replicas
-from steersman_common.containeroptions import TMPFS_OPTION
+from steersman_common.pods.containeroptions import TMPFS_OPTION
 
 DEFAULT_CLAIM_SIZE: Final = "10Gi"  # for a named volume without a size in its driver_opts
 MAX_COPIED_FILE_BYTES: Final = 1 << 20  # the largest file that fits into a ConfigMap

@@ -28,12 +28,12 @@ from steersman.version import VERSION
 from steersman_cli.doctor import endpoints, proxies
 from steersman_cli.doctor.endpoints import Endpoint
 from steersman_common import newdefaults
-from steersman_common.backups import live_copy_problem, schedule_problem
+from steersman_common.backups.results import live_copy_problem, schedule_problem
 from steersman_common.checks import certificates, health
 from steersman_common.checks.certificates import Certificate
 from steersman_common.checks.findings import Finding, Status, error, ok, skipped, warning
+from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.images.proxies import proxy_for
-from steersman_common.relocation import FIND_MEMBERS
 
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
 LIST_TIMEOUT_S: Final = 15.0  # long enough to list thousands of nodes

@@ -13,7 +13,7 @@ from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.hosts import DEFAULT_DIRECTORIES, Hosts
 from steersman_common.images.reference import Reference
 from steersman_common.images.remote import RemoteImage
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 CHECK: Final = "registry"
 

@@ -11,7 +11,7 @@ import click
 
 from steersman import quantity
 from steersman.document import Document
-from steersman_common.jsonpath import JsonPathError, Template, relaxed
+from steersman_common.text.jsonpath import JsonPathError, Template, relaxed
 
 
 def table_of(columns: str, documents: Iterable[Document], *, headers: bool = True) -> list[list[str]]:

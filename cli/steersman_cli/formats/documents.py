@@ -123,7 +123,7 @@ def _render_template(output: str, template: str, document: Document) -> str:
             return GoTemplate(template).render(document)
         except GoTemplateError as error:
             raise click.ClickException(f'error executing template "{template}": {error}') from None
-    from steersman_common.jsonpath import JsonPathError, Template  # noqa: PLC0415
+    from steersman_common.text.jsonpath import JsonPathError, Template  # noqa: PLC0415
 
     try:
         parsed = Template(template)

@@ -19,7 +19,7 @@ from steersman_cli.framework.kustomize import Kustomization
 from steersman_cli.framework.options import F
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session, Target
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 SUFFIXES: Final = (".yaml", ".yml", ".json")
 KUSTOMIZE: Final = "kustomize.config.k8s.io/"

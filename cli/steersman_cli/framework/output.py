@@ -14,7 +14,7 @@ import click
 
 from steersman_cli.framework.options import F
 from steersman_cli.framework.yamltext import yaml_text
-from steersman_common.terminal import CELL_ESCAPES, printable
+from steersman_common.text.terminal import CELL_ESCAPES, printable
 
 
 def rows_of(table: dict[str, Any], *, wide: bool, headers: bool, namespaces: bool) -> list[list[str]]:

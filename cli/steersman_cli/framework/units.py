@@ -11,7 +11,7 @@ import click
 
 from steersman import quantity
 from steersman_cli.framework.options import F
-from steersman_common.durations import days_as_hours, parse_duration
+from steersman_common.text.durations import days_as_hours, parse_duration
 
 
 class _Amount(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click

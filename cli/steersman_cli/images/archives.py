@@ -21,11 +21,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Final
 
-from steersman_common import scratch
 from steersman_common.images import expansion, reference
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images.packing import unpacked
 from steersman_common.images.reference import Reference
+from steersman_common.process import scratch
 
 OCI_MANIFEST: Final = "application/vnd.oci.image.manifest.v1+json"
 OCI_INDEX: Final = "application/vnd.oci.image.index.v1+json"

@@ -27,7 +27,7 @@ from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 from steersman_common.images.remote import RemoteImage
 from steersman_common.notfound import ignoring
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 class StandIn(NamedTuple):

@@ -26,9 +26,10 @@ from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.machine import debian
-from steersman_common import scratch, shell
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
+from steersman_common.process import scratch
+from steersman_common.text import shell
 
 # Containers of a build share the host's network and need no runtime; Docker's format keeps HEALTHCHECK.
 BUILD = ("build", "--isolation", "chroot", "--format", "docker", "--layers")

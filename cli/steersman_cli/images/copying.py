@@ -21,7 +21,7 @@ from steersman_common.images.platforms import Platform, select
 from steersman_common.images.reference import Reference
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import CHUNK_BYTES
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 Progress = Callable[[str], None]
 

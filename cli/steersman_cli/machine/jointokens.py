@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 PREFIX: Final = "steer1-"
 GRPC_PORT: Final = 7443

@@ -22,7 +22,7 @@ from typing import Final, NoReturn
 
 import click
 
-from steersman_common.shell import shell_join
+from steersman_common.text.shell import shell_join
 
 _DESCRIPTOR: Final = re.compile(r"(--[a-z-]+=)?/(?:dev|proc/self)/fd/(\d+)")
 

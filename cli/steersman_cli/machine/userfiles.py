@@ -12,7 +12,7 @@ from steersman import config as configuration
 from steersman import kubeconfig
 from steersman.config import ConfigError
 from steersman_cli.machine.invoker import Invoker
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 def steer_files(invoker: Invoker) -> list[Path]:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from steersman.document import Document
-from steersman_common.savedobjects import controller_of, core_kind, display_name, is_finished_job, is_history
+from steersman_common.backups.savedobjects import controller_of, core_kind, display_name, is_finished_job, is_history
 
 READER_LABEL: Final = "steersman.io/migration-reader"  # on the temporary pods that read the source's volumes
 CLAIM: Final = "PersistentVolumeClaim"

@@ -12,8 +12,8 @@ from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, name, namespace
 from steersman_cli.migration.network import BUILT_IN, class_of, controller_here
 from steersman_cli.migration.plan import Level, Plan
+from steersman_common.backups.savedobjects import mappings
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER, is_tls_port, traefik_options
-from steersman_common.savedobjects import mappings
 
 LOCAL_PATH: Final = "rancher.io/local-path"
 

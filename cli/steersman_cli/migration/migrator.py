@@ -31,12 +31,12 @@ from steersman_cli.migration.source import MigrationError, Source
 from steersman_cli.volumes import transfer, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
-from steersman_common import localvolumes as local
-from steersman_common import volumedata
-from steersman_common.localvolumes import FINGERPRINT
 from steersman_common.notfound import or_none
-from steersman_common.shell import shell_command
-from steersman_common.volumebuilder import build_volume, request_of
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import data as volumedata
+from steersman_common.volumes import local
+from steersman_common.volumes.builder import build_volume, request_of
+from steersman_common.volumes.local import FINGERPRINT
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
 POLL_S: Final = 1.0

@@ -12,9 +12,9 @@ from steersman.types.ingress import Ingress
 from steersman_cli.migration.inventory import containers_of, key, name, namespace, title, uid
 from steersman_cli.migration.plan import Level, Plan
 from steersman_common import foreign
+from steersman_common.backups.savedobjects import core_kind, is_history
 from steersman_common.checks.ingress import BROKEN
 from steersman_common.foreign.values import TRAEFIK_CLASS, TRAEFIK_CONTROLLER
-from steersman_common.savedobjects import core_kind, is_history
 
 BUILT_IN: Final = "steersman.io/ingress"
 REPLACED: Final = ("k8s.io/ingress-nginx", TRAEFIK_CONTROLLER)

@@ -9,8 +9,15 @@ from typing import Final, NamedTuple
 
 from steersman.document import Document
 from steersman_cli.migration.inventory import CLAIM, Inventory, title, uid
-from steersman_common.savedobjects import ORDER, controller_of, core_kind, dependents_first, is_history, owner_uids
-from steersman_common.volumebuilder import Settings, enlarged_capacity, restored_capacity
+from steersman_common.backups.savedobjects import (
+    ORDER,
+    controller_of,
+    core_kind,
+    dependents_first,
+    is_history,
+    owner_uids,
+)
+from steersman_common.volumes.builder import Settings, enlarged_capacity, restored_capacity
 
 # Annotations in the target cluster. The first two hold the UID of the source cluster's namespace kube-system.
 MIGRATED_FROM: Final = "steersman.io/migrated-from"  # on every object that a migration created

@@ -23,10 +23,10 @@ from steersman_cli.migration.plan import (
 )
 from steersman_cli.migration.source import MigrationError
 from steersman_cli.volumes.recovery import VOLUMES
-from steersman_common import localvolumes as local
-from steersman_common import savedobjects as objects
+from steersman_common.backups import savedobjects as objects
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.notfound import or_none
+from steersman_common.volumes import local
 
 TARGET_KINDS: Final = (
     "v1/Namespace",

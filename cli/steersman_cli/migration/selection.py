@@ -15,9 +15,9 @@ from steersman_cli.migration.inventory import CLAIM, Inventory, key, labels_of, 
 from steersman_cli.migration.plan import COMPLETED, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
-from steersman_common import savedobjects as objects
-from steersman_common.savedobjects import core_kind, group_and_kind
-from steersman_common.shell import shell_join
+from steersman_common.backups import savedobjects as objects
+from steersman_common.backups.savedobjects import core_kind, group_and_kind
+from steersman_common.text.shell import shell_join
 
 SYSTEM_NAMESPACES: Final = ("kube-system", "kube-public", "kube-node-lease")
 COMPONENT_NAMESPACE: Final = re.compile(

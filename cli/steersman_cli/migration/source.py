@@ -12,7 +12,7 @@ from typing import Final
 
 from steersman.document import Document
 from steersman_cli.migration.inventory import Inventory
-from steersman_common.savedobjects import group_and_kind
+from steersman_common.backups.savedobjects import group_and_kind
 
 FIELD_MANAGER: Final = "steer-migrate"
 TIMEOUT_S: Final = 600.0  # timeout of one kubectl command, and of a transfer that receives no data

@@ -31,7 +31,7 @@ from steersman_cli.migration.inventory import (
 )
 from steersman_cli.migration.source import FIELD_MANAGER, MigrationError, Source
 from steersman_cli.volumes.transfer import Progress
-from steersman_common.savedobjects import controller_of, core_kind, is_history
+from steersman_common.backups.savedobjects import controller_of, core_kind, is_history
 
 FieldPath = Sequence[str]
 

@@ -15,12 +15,12 @@ from typing import Final
 from steersman.document import Document, annotations_of
 from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace, title, uid, volumes_of
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
-from steersman_common import localvolumes as local
-from steersman_common import volumebuilder
-from steersman_common.savedobjects import controller_of, field_values
-from steersman_common.trash import PERIOD
-from steersman_common.volumebuilder import Settings
-from steersman_common.volumedata import is_provisioned
+from steersman_common.backups.savedobjects import controller_of, field_values
+from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes import local
+from steersman_common.volumes.builder import Settings
+from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.trash import PERIOD
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 FILE_SERVER_DRIVERS: Final = ("nfs.csi.k8s.io", "smb.csi.k8s.io")

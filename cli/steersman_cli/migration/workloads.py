@@ -31,8 +31,8 @@ from steersman_cli.migration.inventory import (
     volumes_of,
 )
 from steersman_cli.migration.plan import API_EXTENSIONS, Level, Plan
-from steersman_common.savedobjects import controller_of, display_name, field_values, group_and_kind, mappings
-from steersman_common.shell import shell_command
+from steersman_common.backups.savedobjects import controller_of, display_name, field_values, group_and_kind, mappings
+from steersman_common.text.shell import shell_command
 
 # Paths that describe a node, and hold no application's data.
 SYSTEM_PATH: Final = re.compile(

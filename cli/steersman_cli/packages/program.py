@@ -23,7 +23,7 @@ from typing import Final
 from steersman._files import write_atomically
 from steersman_cli.machine.offline import offline
 from steersman_cli.packages.charts import ChartError
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 MIN_MAJOR_VERSION: Final = 4
 VERSION: Final = "v4.2.0"

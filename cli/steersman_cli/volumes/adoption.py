@@ -11,11 +11,11 @@ from steersman.types import Node
 from steersman_cli.volumes import placement
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_cli.volumes.transfer import Progress
-from steersman_common.localvolumes import DIRECTORY
 from steersman_common.notfound import or_none
-from steersman_common.volumecopies import competing_copies
-from steersman_common.volumedata import HELD
-from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Volume
+from steersman_common.volumes.copies import competing_copies
+from steersman_common.volumes.data import HELD
+from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
+from steersman_common.volumes.local import DIRECTORY
 
 
 async def stranded_volume(

@@ -8,8 +8,8 @@ from steersman_cli.volumes.recovery import VolumeError
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Erase, PathUser
 from steersman_common.notfound import ignoring
-from steersman_common.volumedata import is_provisioned
-from steersman_common.volumelisting import ORPHANED, Listing, Presence, Volume
+from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.listing import ORPHANED, Listing, Presence, Volume
 
 
 def check_unused(listing: Listing, volume: Volume) -> None:

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from steersman.document import annotations_of
-from steersman_common.localvolumes import LEFT_ON
-from steersman_common.trash import TRASHED
-from steersman_common.volumecopies import UNCLAIMED, advice_for, copies_of, relation_of
-from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
+from steersman_common.volumes.copies import UNCLAIMED, advice_for, copies_of, relation_of
+from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Presence, Volume
+from steersman_common.volumes.local import LEFT_ON
+from steersman_common.volumes.trash import TRASHED
 
 UNCONFIRMED: Final = "Unconfirmed"
 

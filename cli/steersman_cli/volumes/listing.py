@@ -13,9 +13,9 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman_cli.machine import nodepages
 from steersman_common.notfound import ignoring
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumecopies import may_be_related
-from steersman_common.volumelisting import NOT_IN_CLUSTER, Disks, Listing, Volume, class_directories, from_trash, join
+from steersman_common.volumes.copies import may_be_related
+from steersman_common.volumes.listing import NOT_IN_CLUSTER, Disks, Listing, Volume, class_directories, from_trash, join
+from steersman_common.volumes.trash import TrashedVolume
 
 NODE_TIMEOUT_S: Final = 15.0  # how long a node may take to list the volumes on its disks
 

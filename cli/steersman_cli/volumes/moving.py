@@ -25,12 +25,12 @@ from steersman_cli.volumes import placement, recovery, replacement, transfer, ve
 from steersman_cli.volumes.listing import list_volumes
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
-from steersman_common import localvolumes as local
-from steersman_common import volumedata
-from steersman_common.lineage import Relation
-from steersman_common.shell import shell_command
-from steersman_common.volumecopies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
-from steersman_common.volumelisting import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import data as volumedata
+from steersman_common.volumes import local
+from steersman_common.volumes.copies import UNCLAIMED, Copy, advice_for, copies_of, relation_of
+from steersman_common.volumes.lineage import Relation
+from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Listing, Presence, Volume, compare
 
 
 def check_movable(volume: Volume) -> None:

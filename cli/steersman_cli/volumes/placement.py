@@ -16,13 +16,13 @@ from steersman.types import Node, Pod
 from steersman_cli.volumes import recovery
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
-from steersman_common import localvolumes as local
-from steersman_common.noderecovery import recover_command
+from steersman_common.backups.savedobjects import controller_of, display_name, is_ephemeral_claim
+from steersman_common.nodes.recovery import recover_command
 from steersman_common.notfound import ignoring
-from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import claim_users
-from steersman_common.volumelisting import MISSING, Volume
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import local
+from steersman_common.volumes.data import claim_users
+from steersman_common.volumes.listing import MISSING, Volume
 
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 

@@ -21,14 +21,14 @@ from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_cli.volumes import replacement
-from steersman_common import localvolumes as local
 from steersman_common.notfound import or_none
-from steersman_common.shell import shell_command
-from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
-from steersman_common.volumebuilder import affinity, moved_volume
-from steersman_common.volumecopies import UNCLAIMED
-from steersman_common.volumedata import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
-from steersman_common.volumelisting import MISSING, ORPHANED, TERMINATING, Volume, compare
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import local
+from steersman_common.volumes.builder import affinity, moved_volume
+from steersman_common.volumes.copies import UNCLAIMED
+from steersman_common.volumes.data import DATA_ID, RESTORING, deletion_claim, is_provisioned, unfinished_restore_advice
+from steersman_common.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare
+from steersman_common.volumes.trash import PERIOD, SETTINGS_NAMESPACE, TrashedVolume, fate_of, period_of
 
 VOLUMES: Final = "persistentvolumes"
 CLAIMS: Final = "persistentvolumeclaims"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import RemoveNode
-from steersman_common.shell import shell_command
-from steersman_common.volumecopies import UNCLAIMED, advice_for
-from steersman_common.volumedata import is_provisioned
-from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Presence, Volume
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.copies import UNCLAIMED, advice_for
+from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Presence, Volume
 
 
 def refusal(node: str, listing: Listing, override: str, *, host_has_no_volumes: bool = False) -> str:

@@ -18,8 +18,8 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common import localvolumes as local
-from steersman_common.localvolumes import JOURNAL
+from steersman_common.volumes import local
+from steersman_common.volumes.local import JOURNAL
 
 VOLUMES: Final = "persistentvolumes"
 POLICY: Final = "persistentVolumeReclaimPolicy"

@@ -16,7 +16,7 @@ from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.recovery import VolumeError
-from steersman_common.volumebuilder import attainable_capacity
+from steersman_common.volumes.builder import attainable_capacity
 
 Start = pb.VolumesStart
 

@@ -15,10 +15,11 @@ from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import list_trash
 from steersman_cli.volumes.recovery import CLAIMS, VolumeError, check_not_restoring, matching, suggestion, until
 from steersman_cli.volumes.verification import node_problem
-from steersman_common.durations import days_as_hours, parse_duration
 from steersman_common.notfound import or_none
-from steersman_common.shell import shell_command
-from steersman_common.trash import (
+from steersman_common.text.durations import days_as_hours, parse_duration
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.listing import Volume
+from steersman_common.volumes.trash import (
     ERASING,
     GONE_HINT,
     PERIOD,
@@ -28,7 +29,6 @@ from steersman_common.trash import (
     TrashedVolume,
     restore_problem,
 )
-from steersman_common.volumelisting import Volume
 
 KINDS: Final = ("pvc", "persistentvolumeclaim", CLAIMS, "pv", "persistentvolume", "persistentvolumes", "volume")
 

@@ -10,10 +10,10 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError, until
-from steersman_common import volumedata
-from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED
 from steersman_common.notfound import or_none
-from steersman_common.volumelisting import MISSING, Listing, Presence, Volume
+from steersman_common.volumes import data as volumedata
+from steersman_common.volumes.listing import MISSING, Listing, Presence, Volume
+from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
 
 CONFIRMATION_TIMEOUT_S: Final = 30.0  # a connected node reports within seconds
 

@@ -7,12 +7,12 @@ from typing import Any, Final
 
 from steersman.types import Node
 from steersman.v1 import cluster_pb2
-from steersman_common import podencryption
 from steersman_common.annotations import EVENT_CAUSE, EVENT_CHECK, EVENT_FIX
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, error, ok, warning
-from steersman_common.conditionfields import PodNetworkProblem
-from steersman_common.relocation import FIND_MEMBERS
-from steersman_common.shell import shell_command
+from steersman_common.cluster.relocation import FIND_MEMBERS
+from steersman_common.network import podencryption
+from steersman_common.nodes.conditionfields import PodNetworkProblem
+from steersman_common.text.shell import shell_command
 
 # Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
 PROBLEM_SUFFIXES: Final = ("Pressure", "Problem", "Unavailable")

@@ -23,9 +23,9 @@ from steersman_common.foreign.findings import (
 )
 from steersman_common.foreign.table import GROUPS, MENTIONS, NGINX, USE_CLASS, USE_DNS, USE_PROXIES
 from steersman_common.foreign.values import LOCAL_PATH_CLASS
-from steersman_common.ipfamilies import canonical
-from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
-from steersman_common.shell import shell_command
+from steersman_common.network.ipfamilies import canonical
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
 
 Manifest = Mapping[str, Any]
 

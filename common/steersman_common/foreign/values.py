@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from steersman_common.localvolumes import WATCHED, shared_class
+from steersman_common.volumes.local import WATCHED, shared_class
 
 TRAEFIK_CLASS: Final = "traefik"
 TRAEFIK_CONTROLLER: Final = "traefik.io/ingress-controller"

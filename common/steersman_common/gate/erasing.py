@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from steersman.document import annotations_of
-from steersman_common.localvolumes import LAYOUT
-from steersman_common.trash import ERASING
-from steersman_common.volumelisting import Listing, Presence, Volume
+from steersman_common.volumes.listing import Listing, Presence, Volume
+from steersman_common.volumes.local import LAYOUT
+from steersman_common.volumes.trash import ERASING
 
 
 class PathUser(NamedTuple):

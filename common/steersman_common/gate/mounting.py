@@ -7,11 +7,11 @@ from pathlib import PurePath
 
 from steersman.document import annotations_of
 from steersman.types import KubeObject
-from steersman_common import localvolumes as local
-from steersman_common.shell import shell_command
-from steersman_common.volumecopies import Copy, competing_copies
-from steersman_common.volumedata import HELD, SWAPPING, State, swapping_message, volume_state
-from steersman_common.volumelisting import Listing, Volume
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import local
+from steersman_common.volumes.copies import Copy, competing_copies
+from steersman_common.volumes.data import HELD, SWAPPING, State, swapping_message, volume_state
+from steersman_common.volumes.listing import Listing, Volume
 
 
 @dataclass(frozen=True, slots=True)

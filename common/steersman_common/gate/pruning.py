@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from steersman_common.durations import human_duration
-from steersman_common.savedcopies import Holder, Quality, SavedCopy, newest, newest_consistent
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy, newest, newest_consistent
+from steersman_common.text.durations import human_duration
 
 DAY_S: Final = 24 * 3600
 DELETED_PERIOD_S: Final = 30 * DAY_S  # how long the last copy of deleted data stays

@@ -17,10 +17,10 @@ from typing import Any, Final
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from steersman.clock import SystemClock
-from steersman_common import networkerrors
 from steersman_common.images.errors import Cause, RegistryError
-from steersman_common.ipfamilies import host_port
-from steersman_common.tls import client_context
+from steersman_common.network.ipfamilies import host_port
+from steersman_common.transport import networkerrors
+from steersman_common.transport.tls import client_context
 
 NEXT_ADDRESS_S: Final = 0.25  # the delay before also trying a host's next address (RFC 8305)
 _UNKNOWN_ISSUER: Final = (2, 18, 19, 20, 21)  # OpenSSL's X509_V_ERR codes for a chain that ends at no trusted CA

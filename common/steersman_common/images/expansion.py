@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from typing import IO, Final
 
-from steersman_common.scratch import scratch_directory
+from steersman_common.process.scratch import scratch_directory
 
 ALWAYS_ALLOWED: Final = 1 << 30  # bytes that any archive may expand to
 RATIO_LIMIT: Final = 200  # the maximum compression ratio above that size; image archives have 2 to 5

@@ -27,7 +27,7 @@ from steersman_common.images.errors import RegistryError
 from steersman_common.images.proxies import is_loopback
 from steersman_common.images.reference import DEFAULT_DOMAIN
 from steersman_common.images.transport import Endpoint, Origin
-from steersman_common.tls import client_context
+from steersman_common.transport.tls import client_context
 
 log = logging.getLogger("steersman.images")
 

@@ -14,8 +14,8 @@ from typing import IO, Any, Final
 
 import zstandard
 
-from steersman_common import scratch
 from steersman_common.images import expansion
+from steersman_common.process import scratch
 
 _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
     b"\x1f\x8b": gzip.open,

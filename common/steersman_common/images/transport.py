@@ -24,7 +24,7 @@ from steersman.version import VERSION
 from steersman_common.images import dialing
 from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.proxies import proxy_for
-from steersman_common.tls import client_context
+from steersman_common.transport.tls import client_context
 
 CHUNK_BYTES: Final = 1 << 20
 HEADERS: Final = {"User-Agent": f"steersman/{VERSION}", "Accept-Encoding": "identity"}

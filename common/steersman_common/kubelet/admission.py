@@ -12,10 +12,10 @@ from typing import ClassVar, Final, NamedTuple
 from steersman import quantity
 from steersman.types import KubeObject, Node, ObjectMeta
 from steersman.types.core import Pod
-from steersman_common import sysctls
 from steersman_common.kubelet.security import security_contexts
-from steersman_common.nodeselector import selects
-from steersman_common.podresources import as_integers, qos_class, total_requests
+from steersman_common.pods import sysctls
+from steersman_common.pods.nodeselector import selects
+from steersman_common.pods.resources import as_integers, qos_class, total_requests
 
 CRITICAL_PRIORITY: Final = 2_000_000_000  # the value of the PriorityClass system-cluster-critical
 MEMORY_TAINT: Final = "node.kubernetes.io/memory-pressure"

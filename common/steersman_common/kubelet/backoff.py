@@ -7,8 +7,8 @@ container's exit. The back-off is reset once a container has run for 10 minutes.
 from __future__ import annotations
 
 from steersman.types.core import Container, Pod
-from steersman_common.durations import go_duration
 from steersman_common.kubelet.state import Waiting
+from steersman_common.text.durations import go_duration
 
 FIRST_S = 10.0
 CAP_S = 300.0

@@ -25,7 +25,7 @@ from steersman.types.core import (
 )
 from steersman_common.kubelet.servicevariables import service_environment
 from steersman_common.kubelet.sources import ConfigError, Sources
-from steersman_common.podresources import effective_limit, effective_request
+from steersman_common.pods.resources import effective_limit, effective_request
 
 MAX_SIZE = 6 << 20  # characters of the variables, or of the arguments: Linux starts no program with more
 _REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)(\))?)")

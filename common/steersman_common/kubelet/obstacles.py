@@ -15,7 +15,6 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from steersman.types.core import Container, Pod
-from steersman_common import podfeatures
 from steersman_common.images import namespaces
 from steersman_common.images.reference import ImageNameError
 from steersman_common.kubelet import hostnames
@@ -24,7 +23,8 @@ from steersman_common.kubelet.payload import payload
 from steersman_common.kubelet.resolution import NodeInputs, resolve
 from steersman_common.kubelet.sources import ConfigError, Sources
 from steersman_common.kubelet.volumemounts import mounted, setup_failure
-from steersman_common.podresources import enforced_limits
+from steersman_common.pods import podfeatures
+from steersman_common.pods.resources import enforced_limits
 
 MIN_MEMORY_BYTES: Final = 64 << 10  # no process starts with less; "512m" instead of "512Mi" is half a byte
 

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple, Protocol
 
 from steersman.types.core import Container, Pod, SecurityContext
-from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, options_of
 from steersman_common.kubelet import capabilities
 from steersman_common.kubelet.environment import NO_FILE_VALUES, FileValues, command_line, empty_references, environment
 from steersman_common.kubelet.mounts import absolute
 from steersman_common.kubelet.security import Security, check_user, security, with_image_user
 from steersman_common.kubelet.sources import ConfigError, CreateError, Sources
 from steersman_common.kubelet.volumemounts import ResolvedMount, resolve_mounts
+from steersman_common.pods.containeroptions import NO_OPTIONS, ContainerOptions, options_of
 
 ETC_FILES: Final = ("/etc/hosts", "/etc/resolv.conf", "/etc/hostname")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steersman.types import Service
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 
 def service_environment(services: Iterable[Service], namespace: str, *, links: bool = True) -> dict[str, str]:

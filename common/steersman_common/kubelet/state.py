@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec import Struct, field
 
 from steersman.types.core import ResourceRequirements
-from steersman_common.containeroptions import Health, Healthcheck
 from steersman_common.kubelet.devices import PodDevices
+from steersman_common.pods.containeroptions import Health, Healthcheck
 
 
 class Waiting(Struct, tag="waiting"):

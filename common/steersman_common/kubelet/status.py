@@ -13,7 +13,6 @@ from operator import attrgetter
 from steersman.document import Document
 from steersman.types.core import Container, Pod, VolumeMount
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.containeroptions import HEALTHY
 from steersman_common.images import namespaces
 from steersman_common.kubelet.amounts import applied_pod
 from steersman_common.kubelet.devices import resources_status
@@ -33,8 +32,9 @@ from steersman_common.kubelet.state import (
     Terminated,
     Waiting,
 )
-from steersman_common.podfeatures import UNSUPPORTED
-from steersman_common.podresources import pod_totals, qos_class
+from steersman_common.pods.containeroptions import HEALTHY
+from steersman_common.pods.podfeatures import UNSUPPORTED
+from steersman_common.pods.resources import pod_totals, qos_class
 
 READY_TO_START = "PodReadyToStartContainers"
 INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"

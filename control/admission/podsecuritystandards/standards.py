@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import msgspec
 
-from steersman_common.sysctls import SAFE_SINCE
+from steersman_common.pods.sysctls import SAFE_SINCE
 
 PRIVILEGED, BASELINE, RESTRICTED = "privileged", "baseline", "restricted"
 LATEST: Final = 1_000  # stands for "latest": higher than any real minor version

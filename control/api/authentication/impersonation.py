@@ -34,7 +34,7 @@ from control.ca.identity import (
 )
 from control.registry.formats import dns_label
 from steersman.errors import bad_request
-from steersman_common.names import dns_subdomain
+from steersman_common.text.names import dns_subdomain
 
 PREFIX: Final = "impersonate-"
 USER, GROUP, UID, EXTRA = f"{PREFIX}user", f"{PREFIX}group", f"{PREFIX}uid", f"{PREFIX}extra-"

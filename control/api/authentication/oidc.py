@@ -27,9 +27,9 @@ from control.ca.service_account_keys import verify
 from control.config.member import OidcConfig
 from control.transport.http import body_of
 from steersman.clock import Clock
-from steersman_common import networkerrors
 from steersman_common.images.proxies import proxy_for
-from steersman_common.tls import client_context
+from steersman_common.transport import networkerrors
+from steersman_common.transport.tls import client_context
 
 log = logging.getLogger("control.api")
 

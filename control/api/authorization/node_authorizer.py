@@ -25,7 +25,7 @@ from control.api.authorization.default_roles import NODE_RULES
 from control.api.authorization.rules import allows
 from control.store.interface import Store
 from steersman_common.images import namespaces
-from steersman_common.references import driver_secrets, pod_references
+from steersman_common.pods.references import driver_secrets, pod_references
 
 PODS: Final = "/core/pods/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"

@@ -10,7 +10,7 @@ from control.registry import decode_stored
 from control.registry.kinds.core import NAMESPACES
 from control.registry.kinds.trashedvolumes import TRASHED_VOLUMES
 from control.store.interface import Store
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 
 
 def access_to_claims(store: Store, access: Access) -> Access | None:

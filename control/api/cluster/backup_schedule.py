@@ -28,7 +28,7 @@ from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.types.core import ObjectReference
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backups import schedule_failure, schedule_problem
+from steersman_common.backups.results import schedule_failure, schedule_problem
 
 Status = pb.BackupScheduleStatus
 

@@ -16,7 +16,7 @@ import msgspec
 from control.config.member import BOOTSTRAP_PORT_OFFSET
 from control.store.interface import Cause, CompactedError, Delete, Put, Store, TooSlowError, Txn
 from steersman.errors import unavailable
-from steersman_common.ipfamilies import host_of
+from steersman_common.network.ipfamilies import host_of
 
 PREFIX: Final = "/cluster/members/"
 PROBE_TIMEOUT_S: Final = 3.0

@@ -25,7 +25,7 @@ from control.store.interface import Cause, Conflicted, Put, Txn
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.ipfamilies import Network, host_of, pod_cidrs
+from steersman_common.network.ipfamilies import Network, host_of, pod_cidrs
 
 RESOURCE: Final = "podranges"
 UNUSABLE: Final = tuple(map(IPv4Network, ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3")))

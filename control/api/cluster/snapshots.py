@@ -27,7 +27,7 @@ from control.store.embedded import EmbeddedStore
 from control.store.interface import StoreError
 from steersman.clock import Clock
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.snapshots import FORMAT
+from steersman_common.backups.snapshots import FORMAT
 
 
 class Raft(Protocol):

@@ -15,7 +15,7 @@ from control.ca.users import UserRecord, UserRecords
 from steersman.clock import rfc3339
 from steersman.errors import bad_request
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 MAX_NAME = 253  # the maximum length of a user name. Names in certificates are shorter, but names in tokens need not be
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, Protocol
 
 from control.api.flowcontrol.queues import ESTIMATED_SERVICE_TIME_S, FairQueues, Queue
-from steersman_common.histogram import Counts
+from steersman_common.process.histogram import Counts
 
 # Kubernetes' histogram buckets, in seconds.
 BUCKETS: Final = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0)

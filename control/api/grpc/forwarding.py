@@ -33,7 +33,7 @@ from steersman.errors import DETAILS_KEY, ApiError
 from steersman.transport import CHANNEL_OPTIONS
 from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc, scheduling_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.cancellation import is_cancelled
+from steersman_common.process.cancellation import is_cancelled
 
 DEFAULT_DEADLINE_S: Final = 30.0  # used if the client set no deadline
 MARGIN_S: Final = 0.05  # subtracted from the deadline, so that the Timeout error still reaches the client

@@ -29,7 +29,7 @@ from control.api import forwarding_pb2_grpc as rpc
 from control.ca.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 # A request larger than this goes alone, as a unary call: small ones must not wait behind it.
 CALL_BYTES: Final = 256 << 10

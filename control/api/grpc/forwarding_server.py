@@ -24,7 +24,7 @@ from control.transport.rpc import Service, StreamWriter
 from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.api")
 

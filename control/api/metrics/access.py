@@ -22,8 +22,9 @@ from control.store.encryption import DecryptionError
 from control.transport.http import body_of
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common import networkerrors, prometheusconnection
+from steersman_common import prometheusconnection
 from steersman_common.prometheusconnection import Connection, InvalidConnectionError, ServiceName
+from steersman_common.transport import networkerrors
 
 QUERY_TIMEOUT_S: Final = 8.0  # shorter than the autoscaler's own timeout for a metric
 CONNECT_TIMEOUT_S: Final = 2.0  # short, because an unreachable host delays all autoscalers of a round by this long

@@ -22,7 +22,7 @@ from steersman._reconciliation.events import EventRecorder
 from steersman.clock import Clock, Entropy, rfc3339
 from steersman.document import Document
 from steersman.types.core import ObjectReference
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.policies")
 

@@ -19,7 +19,7 @@ from control.transport.duplex import Duplex
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
-from steersman_common.inspections import RESPONSE_TIMEOUT_S
+from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S
 
 OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]
 QUESTION_TIMEOUT_S: Final = RESPONSE_TIMEOUT_S + 2

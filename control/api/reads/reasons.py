@@ -39,7 +39,7 @@ from control.registry.kinds.metrics import CLAIM_METRICS
 from steersman.answers import Answer, LogReference
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.inspections import Url
+from steersman_common.nodes.inspections import Url
 
 R = TypeVar("R")
 USAGE_TIMEOUT_S: Final = 1.0  # the timeout for the leader's metrics, without which an answer is still useful

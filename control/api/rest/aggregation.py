@@ -41,7 +41,7 @@ from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import objects_pb2 as pb
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 log = logging.getLogger("control.aggregation")
 

@@ -21,7 +21,7 @@ from prometheus_client.core import HistogramMetricFamily, Metric
 
 from control.ca.certificates import DAY, NODE_LIFE
 from steersman.clock import Clock
-from steersman_common.histogram import cumulative
+from steersman_common.process.histogram import cumulative
 
 HOUR_S, DAY_S = 3600.0, 86400.0
 _HOURS, _DAYS = (0, 0.5, 1, 2, 6, 12), (1, 2, 4, 7, 30, 90, 180, 360)

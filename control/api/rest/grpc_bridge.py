@@ -16,10 +16,10 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from control.api.authentication import peer_certificate
+from control.localsockets import LocalSocket, nonblocking_socket
 from control.transport import bridged
 from steersman.clock import Entropy
-from steersman_common.cancellation import cancel_all
-from steersman_common.localsockets import LocalSocket, nonblocking_socket
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.api")
 

@@ -40,8 +40,8 @@ from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry, MissingContentError, TooFewCopiesError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request
-from steersman_common import networkerrors
 from steersman_common.images import namespaces, reference
+from steersman_common.transport import networkerrors
 
 ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
 FORWARDED_HEADERS: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")

@@ -22,7 +22,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 
 from control.api.requestinfo import RequestInfo
 from control.registry.resources import Registry
-from steersman_common.histogram import cumulative
+from steersman_common.process.histogram import cumulative
 
 # Seconds. They range from an in-memory read to the request timeout.
 BUCKETS: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)

@@ -16,7 +16,7 @@ from control.api.writes.parameters import MAX_INT64, PROPAGATION
 from control.registry.fielderrors import ErrorList
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 Query = Mapping[str, str]
 EMPTY: Final[Query] = {}

@@ -37,8 +37,8 @@ from control.api.rest.responses import Response
 from control.api.rest.router import Router
 from control.ca.files import PkiFolder
 from steersman.errors import ApiError
-from steersman_common import http2library
-from steersman_common.ipfamilies import IPV4, IPV6, host_of
+from steersman_common.network.ipfamilies import IPV4, IPV6, host_of
+from steersman_common.transport import http2library
 
 log = logging.getLogger("control.api")
 

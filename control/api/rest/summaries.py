@@ -15,8 +15,8 @@ from control.api.rest.query import Query
 from control.registry import Resource
 from control.registry.kinds.pods.printing import summarize
 from control.views.kinds import Pod
-from steersman_common.podresources import reserved_requests
-from steersman_common.references import pod_references
+from steersman_common.pods.references import pod_references
+from steersman_common.pods.resources import reserved_requests
 
 _pod = msgspec.json.Decoder(Pod)
 SUMMARIZED: Final = Representation("Summarized")

@@ -32,9 +32,9 @@ from control.api.tunnel import SERVICE_NAME, Connector, Pump
 from control.transport.duplex import Duplex
 from control.transport.http import body_of
 from steersman.errors import ApiError
-from steersman_common import networkerrors
 from steersman_common.images.proxies import proxy_for
-from steersman_common.tls import client_context
+from steersman_common.transport import networkerrors
+from steersman_common.transport.tls import client_context
 
 ANSWER_LIMIT: Final = 8 << 20  # bytes: an object of 1.5 MiB comes back as a patch or twice in a review
 MAX_REDIRECTS: Final = 10

@@ -28,7 +28,7 @@ from control.registry.kinds.ipaddresses import SERVICE_RANGES, service_ranges
 from control.store.interface import Delete, Put
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, invalid
-from steersman_common.ipfamilies import IPV6, Network, canonical, family_of
+from steersman_common.network.ipfamilies import IPV6, Network, canonical, family_of
 
 CLUSTER_IPS: Final = "/allocations/clusterips/"
 NODE_PORTS: Final = "/allocations/nodeports/"

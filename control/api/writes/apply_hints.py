@@ -18,7 +18,7 @@ from control.registry.documents import value_at
 from control.registry.managedfields.fieldset import Fields
 from steersman.document import Document
 from steersman.errors import ApiError, Cause, invalid
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 _CLUSTER_ROLES: Final = "clusterroles.rbac.authorization.k8s.io"
 _RECREATE_PATCH: Final = '{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}'

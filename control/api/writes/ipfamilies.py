@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from steersman.errors import Cause
-from steersman_common.ipfamilies import canonical, family_of
+from steersman_common.network.ipfamilies import canonical, family_of
 
 FAMILIES: Final = ("IPv4", "IPv6")
 HEADLESS: Final = "None"

@@ -15,7 +15,7 @@ from control.registry import Resource
 from control.registry.fielderrors import ErrorList
 from steersman.document import Document
 from steersman.errors import ApiError
-from steersman_common.savedobjects import KEEP_STATUS
+from steersman_common.backups.savedobjects import KEEP_STATUS
 
 
 def take(resource: Resource, document: Document) -> Any:

@@ -24,7 +24,7 @@ from control.store.interface import Store
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.savedobjects import RESTORE_MANAGER
+from steersman_common.backups.savedobjects import RESTORE_MANAGER
 
 PAGE_SIZE: Final = 100  # revisions that are decoded at once
 _TEMPLATE: Final = ("spec", "template")

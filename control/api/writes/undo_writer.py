@@ -19,7 +19,7 @@ from control.insight.undo.entry import Inverse
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.savedobjects import dependents_first, is_status_pending, owner_uids
+from steersman_common.backups.savedobjects import dependents_first, is_status_pending, owner_uids
 
 Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
 Replan = Callable[[], Awaitable[Sequence[Inverse]]]

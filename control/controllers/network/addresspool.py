@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from steersman_common.ipfamilies import IPV4, Family, Network, canonical, family_of
+from steersman_common.network.ipfamilies import IPV4, Family, Network, canonical, family_of
 
 MAX_ADDRESSES = 1 << 16  # the search is linear, and a larger IPv4 pool is probably a typo
 

@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 from steersman.types import Service
 from steersman.types.core import PortStatus
-from steersman_common.holders import holders_first
-from steersman_common.ipfamilies import IPV4, IPV6, canonical, families_of, family_of
+from steersman_common.network.holders import holders_first
+from steersman_common.network.ipfamilies import IPV4, IPV6, canonical, families_of, family_of
 
 
 class Allocations:

@@ -28,7 +28,7 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import EndpointSlice, Node, Service
 from steersman_common.annotations import ANNOUNCED_BY
-from steersman_common.ipfamilies import IPV4
+from steersman_common.network.ipfamilies import IPV4
 
 NAME: Final = "announcer"
 SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover

@@ -36,7 +36,7 @@ from control.views.kinds import Endpoints
 from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Plan, Result
 from steersman.document import Document
 from steersman.types import EndpointSlice, Service
-from steersman_common.ipfamilies import families_of
+from steersman_common.network.ipfamilies import families_of
 
 NAME: Final = "endpoint-controller"
 MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"

@@ -37,10 +37,10 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, P
 from steersman.document import Document
 from steersman.types import Namespace, Service
 from steersman.types.core import LoadBalancerIngress
-from steersman_common import nodebalancer
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.foreign.values import sharing_key
-from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, families_of
+from steersman_common.network import nodebalancer
+from steersman_common.network.ipfamilies import IPV4, IPV6, Family, canonical, families_of
 from steersman_common.newdefaults import is_on
 from steersman_common.notfound import or_none
 

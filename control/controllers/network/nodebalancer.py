@@ -28,9 +28,9 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, P
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
-from steersman_common.holders import holders_first
-from steersman_common.ipfamilies import FAMILIES, canonical, families_of
-from steersman_common.nodebalancer import (
+from steersman_common.network.holders import holders_first
+from steersman_common.network.ipfamilies import FAMILIES, canonical, families_of
+from steersman_common.network.nodebalancer import (
     NO_NODE,
     OTHER_CONTROLLER,
     PORT_CONFLICT,

@@ -23,8 +23,8 @@ from steersman.types.storage import (
     PersistentVolumeClaim,
     VolumeAttachment,
 )
-from steersman_common.csivolumes import name_on_node
 from steersman_common.notfound import or_none
+from steersman_common.volumes.csi import name_on_node
 
 NAME: Final = "attachdetach-controller"
 GENERATED_NAME: Final = re.compile(r"csi-[0-9a-f]{64}")  # of the attachments that this controller creates

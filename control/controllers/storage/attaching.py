@@ -34,7 +34,7 @@ from steersman.types.storage import (
     PersistentVolume,
     VolumeAttachment,
 )
-from steersman_common.csivolumes import DETACHING, attachment_name
+from steersman_common.volumes.csi import DETACHING, attachment_name
 
 FORCE_S: Final = 360.0  # after this time, an unneeded volume is detached from an unready node even if it is mounted
 ATTACH_TIMEOUT_S: Final = 120.0  # after this time without an answer from the attacher, the waiting pods get an event

@@ -32,14 +32,14 @@ from steersman._reconciliation.intents import (
 )
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-from steersman_common import volumebuilder
-from steersman_common.localvolumes import (
+from steersman_common.pods.nodeselector import selects
+from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes.local import (
     PROVISIONED_BY,
     SELECTED_NODE,
     is_local,
     node_of,
 )
-from steersman_common.nodeselector import selects
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the controller chose the volume

@@ -11,9 +11,9 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Plan, RecordEvent
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common import localvolumes as local
-from steersman_common import volumebuilder
-from steersman_common.trash import RESTORED_FROM
+from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import RESTORED_FROM
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
 # The conditions that also get an event.

@@ -25,7 +25,9 @@ from steersman._reconciliation.intents import (
 )
 from steersman.types import Namespace, Node, core
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import (
+from steersman_common.notfound import or_none
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.local import (
     COPY_OF,
     FINALIZER,
     IMAGE,
@@ -37,9 +39,7 @@ from steersman_common.localvolumes import (
     journal_name,
     node_of,
 )
-from steersman_common.notfound import or_none
-from steersman_common.references import claim_names
-from steersman_common.trash import NAMESPACE_UID, SETTINGS_NAMESPACE, TrashedVolume, period_of
+from steersman_common.volumes.trash import NAMESPACE_UID, SETTINGS_NAMESPACE, TrashedVolume, period_of
 
 NAME: Final = "persistentvolume-binder"
 DEFAULT_CLASS_ANNOTATIONS: Final = (

@@ -20,8 +20,9 @@ from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common import versions, volumebuilder
-from steersman_common.localvolumes import (
+from steersman_common.cluster import versions
+from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes.local import (
     COPY_OF,
     IMAGE,
     LAYOUT,

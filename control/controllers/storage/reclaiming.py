@@ -26,13 +26,13 @@ from steersman._reconciliation.intents import (
 )
 from steersman.clock import rfc3339
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-from steersman_common.localvolumes import (
+from steersman_common.volumes.local import (
     FINALIZER,
     PROTECTION,
     PROVISIONED_BY,
     is_local,
 )
-from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, has_provisioner
+from steersman_common.volumes.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, has_provisioner
 
 
 def reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:

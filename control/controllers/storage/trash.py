@@ -1,7 +1,7 @@
 """Moves deleted volumes to the trash, restores them for claims that name them, and expires them.
 
 The `persistentvolumes` controller calls `move_to_trash`, and the controller here does the rest.
-`steersman_common.trash` describes the states. Each step is one write, and at every moment the data has a
+`steersman_common.volumes.trash` describes the states. Each step is one write, and at every moment the data has a
 PersistentVolume, a TrashedVolume or both.
 
 No wall clock can expire a volume by itself, because it may be wrong for a whole boot. Leaders also count the period on
@@ -35,9 +35,10 @@ from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-from steersman_common import localvolumes as local
 from steersman_common.notfound import or_none
-from steersman_common.trash import (
+from steersman_common.volumes import local
+from steersman_common.volumes.data import DATA_ID, awaited_backup
+from steersman_common.volumes.trash import (
     AGE,
     NAMESPACE_UID,
     RESTORED_FROM,
@@ -46,7 +47,6 @@ from steersman_common.trash import (
     period_of_replaced,
     restore_problem,
 )
-from steersman_common.volumedata import DATA_ID, awaited_backup
 
 SAVE_AGE_S: Final = 1800.0  # each new leader can delay an expiry by this much
 REMEMBERED_UIDS: Final = 20  # how many of its earlier UIDs a restored volume records

@@ -20,7 +20,7 @@ from control.views.kinds import DaemonSet, Pod, PodSpec
 from steersman.document import Document
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
-from steersman_common.nodeselector import selects
+from steersman_common.pods.nodeselector import selects
 
 # An annotation of the DaemonSet. Its pods have the same number in a label.
 GENERATION: Final = "deprecated.daemonset.template.generation"

@@ -1,4 +1,4 @@
-"""Records on a ReplicaSet or Job which of its pods' containers have exited for good. See `steersman_common.exits`.
+"""Records on a ReplicaSet or Job which of its pods' containers have exited for good. See `steersman_common.pods.exits`.
 
 An exit counts only if it is seen while nothing is removing the pod, so a container that a drain stops is replaced.
 A ReplicaSet forgets the exits for which it has no replica left, so scaling it to zero and back runs all pods again.
@@ -14,8 +14,8 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.framework.dependents import controller_uid
 from control.views.kinds import Deployment, Job, Pod, ReplicaSet
 from steersman._reconciliation.intents import NOTHING, Failure, Patch, Result
-from steersman_common import exits
-from steersman_common.containeroptions import CONTAINER_OPTIONS, valid_options_of
+from steersman_common.pods import exits
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, valid_options_of
 
 NAME: Final = "exited-pod-controller"
 

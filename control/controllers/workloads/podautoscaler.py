@@ -44,8 +44,8 @@ from steersman.clock import parse_time, rfc3339
 from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types import Namespace
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
-from steersman_common import surges
 from steersman_common.newdefaults import is_on
+from steersman_common.pods import surges
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old

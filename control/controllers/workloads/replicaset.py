@@ -8,7 +8,7 @@ k8s.io/kubernetes/pkg/controller/replicaset.
 Individual pods are examined only if some must be deleted, adopted or released. Otherwise, the number of pods in each
 state (`podcounts`) is enough, so reconciling takes the same time for any number of replicas.
 
-A pod whose container has exited for good is not replaced: see `steersman_common.exits`.
+A pod whose container has exited for good is not replaced: see `steersman_common.pods.exits`.
 
 If the API rejects new pods, for example because of a quota, the controller sets the ReplicaFailure condition. It then
 tries one pod at a time until a pod is accepted.
@@ -47,7 +47,7 @@ from control.views.kinds import Pod, ReplicaSet, ReplicationController
 from steersman import Cache
 from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus
-from steersman_common import exits
+from steersman_common.pods import exits
 
 NAME = "replicaset-controller"
 

@@ -22,7 +22,7 @@ from control.views.kinds import ControllerRevision, DaemonSet, StatefulSet
 from steersman._reconciliation.intents import Create, Delete, Patch, Plan
 from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.names import LABEL_MAX
+from steersman_common.text.names import LABEL_MAX
 
 HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision. A DaemonSet's revisions have it too.
 STATEFUL_HASH_LABEL: Final = "controller.kubernetes.io/hash"  # labels a StatefulSet's revisions, and is never read

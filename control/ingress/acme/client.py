@@ -26,7 +26,7 @@ from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError,
 from control.ingress.acme.settings import AcmeSettings
 from steersman.clock import Clock
 from steersman.version import VERSION
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 REQUEST_TIMEOUT_S: Final = 15
 ORDER_TIMEOUT_S: Final = 180

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from control.ingress.rules import FIRST, Rule
 from steersman.types.proxy import PathMatch, RequestMatch, Route
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 ROUTE_NAME: Final = "acme/kube-system/challenge"
 PROBE_TIMEOUT_S: Final = 15.0  # long enough for a proxy's first start

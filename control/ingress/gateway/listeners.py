@@ -19,7 +19,7 @@ from control.ingress.gateway.views import Gateway, Listener, ListenerSet, RouteN
 from control.ingress.rules import ALL, covering
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port
-from steersman_common.holders import holders_first
+from steersman_common.network.holders import holders_first
 
 KINDS: Final[Mapping[str, tuple[str, ...]]] = {  # protocol -> the kinds of its routes
     "HTTP": ("HTTPRoute", "GRPCRoute"),

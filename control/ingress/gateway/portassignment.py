@@ -13,8 +13,8 @@ from typing import Final
 from control.ingress.gateway.addresses import PROXY_PORTS, OwnAddress, free_proxy_port
 from control.ingress.gateway.listeners import PORT_PROTOCOLS, ListenerState
 from control.ingress.gateway.references import Problem
-from steersman_common.holders import holders_first
-from steersman_common.nodebalancer import RESERVED_PORTS
+from steersman_common.network.holders import holders_first
+from steersman_common.network.nodebalancer import RESERVED_PORTS
 
 RESERVED: Final = RESERVED_PORTS | {53}  # a proxy listens on all addresses, including that of the cluster's DNS
 CHALLENGE_PORT: Final = ("TCP", 80)  # where an ACME CA validates host names

@@ -41,8 +41,8 @@ from steersman.types.proxy import (
     Route,
     TextMatch,
 )
-from steersman_common.durations import parse_duration
-from steersman_common.inspections import DEFAULT_PORTS
+from steersman_common.nodes.inspections import DEFAULT_PORTS
+from steersman_common.text.durations import parse_duration
 
 PATHS: Final = {"PathPrefix": "prefix", "Exact": "exact", "RegularExpression": "regex"}
 MATCH_TYPES: Final = {"Exact": "exact", "RegularExpression": "regex"}

@@ -18,8 +18,8 @@ from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
 from control.ingress.rules import ALL, Rule, rank
 from steersman.types import Service
 from steersman.types.proxy import Backend, Route
-from steersman_common import mesh
-from steersman_common.inspections import DEFAULT_PORTS
+from steersman_common.network import mesh
+from steersman_common.nodes.inspections import DEFAULT_PORTS
 
 
 def attach(

@@ -15,7 +15,7 @@ from typing import Final
 
 from control.ingress.expressions import Expressions
 from steersman.types.proxy import PathMatch, RequestMatch, TextMatch
-from steersman_common.regexes import tokens
+from steersman_common.text.regexes import tokens
 
 LOOKAHEADS: Final = ("(?!", "(?=")
 MAX_LOOKAHEAD_PATH: Final = 1000  # characters; each lookahead repeats the text before it

@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
-from steersman_common.durations import parse_duration
+from steersman_common.text.durations import parse_duration
 
 PREFIX: Final = "nginx.ingress.kubernetes.io/"
 SETTINGS_KEY: Final = "kube-system/ingress-settings"  # the ConfigMap with the global settings

@@ -10,8 +10,8 @@ from control.insight.health.result import HEALTHY, Health, Reason, State, is_eff
 from control.scheduler.volumes import WAIT, class_of
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim, StorageClass
-from steersman_common.localvolumes import PROBLEMS
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.local import PROBLEMS
 
 FAILURES: Final = ("ProvisioningFailed", "CopyFailed")  # reasons of events
 

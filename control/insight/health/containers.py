@@ -10,7 +10,7 @@ from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, waiting, wrong
 from steersman.types import Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, Probe
-from steersman_common.containeroptions import valid_options_of
+from steersman_common.pods.containeroptions import valid_options_of
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet

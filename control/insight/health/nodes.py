@@ -9,7 +9,7 @@ from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, wrong
 from steersman.types import Node
 from steersman.types.meta import Condition
-from steersman_common.conditionfields import PodNetworkProblem
+from steersman_common.nodes.conditionfields import PodNetworkProblem
 
 PRESSURES: Final = ("MemoryPressure", "DiskPressure", "PIDPressure")
 EVACUATION_S: Final = 900  # by default, all pods of a failed node are replaced within this time

@@ -14,7 +14,7 @@ from control.views.kinds import NODE_NOT_READY
 from steersman.selectors import Selector, from_labels
 from steersman.types import Event, Job, KubeObject, Node, Pod, ReplicaSet, Service
 from steersman.types.meta import OwnerReference
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
 
 Template = tuple[OwnerReference | None, str | None]  # a pod's controller, and the hash of its revision
 

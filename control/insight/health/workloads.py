@@ -20,7 +20,7 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
-from steersman_common import exits
+from steersman_common.pods import exits
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 PodOwner = Replicated | DaemonSet | Job

@@ -21,7 +21,7 @@ from control.insight.state.families import (
 )
 from steersman import quantity
 from steersman.document import Document, annotations_of
-from steersman_common.backups import unaccepted_live_copy
+from steersman_common.backups.results import unaccepted_live_copy
 
 
 def _claim_info(document: Document) -> Labels:

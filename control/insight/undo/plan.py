@@ -37,9 +37,9 @@ from control.registry import copy
 from control.registry.deletion import FOREGROUND, ORPHAN
 from steersman.document import Document
 from steersman.undoing import Step
+from steersman_common.backups.savedobjects import first_version, has_operator_status, with_saved_status
 from steersman_common.managers import git_manager_of
-from steersman_common.savedobjects import first_version, has_operator_status, with_saved_status
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
 MAX_CONFLICTS: Final = 3  # the most conflicting writes that are reported for one object

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from control.insight.undo.timeline import Timeline
 from steersman.document import Document
-from steersman_common.savedobjects import has_operator_status
-from steersman_common.shell import shell_command
+from steersman_common.backups.savedobjects import has_operator_status
+from steersman_common.text.shell import shell_command
 
 
 def has_lost_status(timeline: Timeline, saved: Document) -> bool:

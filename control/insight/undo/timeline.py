@@ -19,7 +19,7 @@ from control.registry.custom.definitions import DEFINITIONS
 from control.store.history import PastWrite
 from steersman.document import Document
 from steersman.types.core import ObjectReference
-from steersman_common.savedobjects import controller_of, is_ephemeral_claim
+from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
 
 CLAIMS: Final = "persistentvolumeclaims"
 VOLUMES: Final = "persistentvolumes"

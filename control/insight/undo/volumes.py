@@ -21,10 +21,10 @@ from steersman.document import Document
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step
-from steersman_common import trash
-from steersman_common.localvolumes import PROVISIONED_BY, node_of
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import SWAPPING
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import trash
+from steersman_common.volumes.data import SWAPPING
+from steersman_common.volumes.local import PROVISIONED_BY, node_of
 
 MayPatch = Callable[[Timeline], bool]
 

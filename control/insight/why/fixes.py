@@ -15,7 +15,7 @@ from steersman.answers import LogReference
 from steersman.document import Document
 from steersman.types import KubeObject, Pod
 from steersman.types.core import Container
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 class Purpose(Enum):

@@ -23,9 +23,9 @@ from control.ca.identity import MASTERS
 from control.config.member import MemberConfig
 from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backupjob import STOP_S, Action, Report, Request
-from steersman_common.backups import SCHEDULE_USER
-from steersman_common.scratch import scratch_directory
+from steersman_common.backups.job import STOP_S, Action, Report, Request
+from steersman_common.backups.results import SCHEDULE_USER
+from steersman_common.process.scratch import scratch_directory
 
 LINE_LIMIT: Final = 4 << 20
 

@@ -22,8 +22,8 @@ from control.store.encryption import DecryptionError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backupjob import Report
-from steersman_common.cancellation import cancel_all
+from steersman_common.backups.job import Report
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.backups")
 

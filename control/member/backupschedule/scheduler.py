@@ -33,9 +33,9 @@ from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
-from steersman_common.backupjob import Report
-from steersman_common.backups import SCHEDULE_USER, schedule_failure
-from steersman_common.cancellation import cancel_all
+from steersman_common.backups.job import Report
+from steersman_common.backups.results import SCHEDULE_USER, schedule_failure
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("control.backups")
 

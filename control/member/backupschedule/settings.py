@@ -14,7 +14,7 @@ from typing import Final
 
 from control import cron
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backupjob import WRITABLE_DIRECTORY, sftp_server
+from steersman_common.backups.job import WRITABLE_DIRECTORY, sftp_server
 
 S3_FORM: Final = r"s3:(https?://)?[\w.:\[\]-]+/[^/@][^@]*"
 TEMPORARY: Final = ("/tmp", "/var/tmp", "/dev", "/run")  # noqa: S108 - they are refused, not used

@@ -17,8 +17,8 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.resources import Column
 from control.registry.tables import age, created
 from steersman.document import Document
-from steersman_common.gojson import go_json
-from steersman_common.jsonpath import Budget
+from steersman_common.text.gojson import go_json
+from steersman_common.text.jsonpath import Budget
 
 Columns = Sequence[Mapping[str, Any]]
 

@@ -6,7 +6,7 @@ import re
 from functools import lru_cache
 from typing import Any, Final
 
-from steersman_common.jsonpath import Budget, BudgetError, JsonPathError, Path, parse_path
+from steersman_common.text.jsonpath import Budget, BudgetError, JsonPathError, Path, parse_path
 
 LENGTH_LIMIT: Final = 1024  # characters of a path; public CRDs have fewer than 100
 STEP_LIMIT: Final = 100_000  # values visited for one object: about 30 ms

@@ -29,8 +29,8 @@ from control.registry.tables import created
 from steersman.clock import parse_time
 from steersman.document import Document
 from steersman.errors import bad_request
-from steersman_common.durations import human_duration
-from steersman_common.savedobjects import FINISHED_STATUS
+from steersman_common.backups.savedobjects import FINISHED_STATUS
+from steersman_common.text.durations import human_duration
 
 PREFIX: Final = "batch.kubernetes.io/"
 DEFAULT_BACKOFF_LIMIT: Final = 6  # pod failures that a Job tolerates

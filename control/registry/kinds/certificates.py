@@ -20,7 +20,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, SubresourceUpdate, default_spec
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman.document import Document
-from steersman_common.durations import human_duration
+from steersman_common.text.durations import human_duration
 
 GROUP: Final = "certificates.k8s.io"
 LEGACY_UNKNOWN: Final = "kubernetes.io/legacy-unknown"

@@ -22,7 +22,7 @@ from control.registry.kinds.pods.warnings import of_pod
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, UNKNOWN, created
 from steersman.document import Document
-from steersman_common import conditionfields
+from steersman_common.nodes import conditionfields
 
 NAME = Column("Name", format="name", description="Name of the object")
 AGE = Column("Age", description="Time since the object was created")

@@ -15,7 +15,7 @@ from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Resource
 from control.registry.tables import NONE, created, list_text
 from steersman.document import Document
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 
 def _default(document: Document) -> None:

@@ -13,7 +13,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Resource, default_spec, immutable
 from control.registry.tables import created
 from steersman.document import Document
-from steersman_common.ipfamilies import Network, parse_network
+from steersman_common.network.ipfamilies import Network, parse_network
 
 PARENT_FIELDS: Final = ("resource", "name")
 CIDRS_MAX: Final = 2  # one of each family

@@ -6,7 +6,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Resource
 from control.registry.tables import created
 from steersman.document import Document
-from steersman_common.mountablesecrets import ENFORCE
+from steersman_common.pods.mountablesecrets import ENFORCE
 
 
 def _keep_secret_names(document: Document, _old: Document | None = None) -> None:

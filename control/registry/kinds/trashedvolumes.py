@@ -1,4 +1,4 @@
-"""The group storage.steersman.io/v1: TrashedVolume (see `steersman_common.trash`).
+"""The group storage.steersman.io/v1: TrashedVolume (see `steersman_common.volumes.trash`).
 
 The kind is built in, because deleting a CustomResourceDefinition would erase the whole trash.
 """
@@ -18,7 +18,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, immutable
 from control.registry.tables import created
 from steersman.document import Document
-from steersman_common.trash import GROUP, TrashedVolume
+from steersman_common.volumes.trash import GROUP, TrashedVolume
 
 _SPEC: Final = {
     "type": "object",

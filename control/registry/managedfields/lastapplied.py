@@ -13,7 +13,7 @@ from control.registry.managedfields.kind import Kind
 from control.registry.metadata import ANNOTATIONS_LIMIT
 from steersman.document import Document
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.gojson import go_json
+from steersman_common.text.gojson import go_json
 
 KUBECTL: Final = "kubectl"  # the only field manager for which the annotation is read and updated
 

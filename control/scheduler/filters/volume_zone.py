@@ -13,7 +13,7 @@ import numpy as np
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import PodInfo
-from steersman_common.volumezones import VOLUME_TOPOLOGY_LABELS
+from steersman_common.volumes.zones import VOLUME_TOPOLOGY_LABELS
 
 REASON: Final = "node(s) had no available volume zone"
 SEPARATOR: Final = "__"  # between the zones of a volume that is in several

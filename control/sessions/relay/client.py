@@ -20,7 +20,7 @@ from control.sessions.streams import POLL_INTERVAL_S
 from control.transport.rpc import ReferralError
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1 import node_pb2
-from steersman_common.cancellation import cancel_all, is_cancelled
+from steersman_common.process.cancellation import cancel_all, is_cancelled
 
 # The size limit for an agent's message. A larger message could exceed the leader's limit for a batch, which would break
 # all other sessions.

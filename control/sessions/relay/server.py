@@ -18,7 +18,7 @@ from control.sessions.relay.proxies import ProxyChanges
 from control.transport.rpc import ReferralError, StreamWriter, internal_error
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger(__name__)
 

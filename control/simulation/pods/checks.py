@@ -7,10 +7,10 @@ from typing import Final
 from control.api.context import ApiContext
 from control.simulation.pods.host import Host
 from steersman.types.core import Container, Namespace, Pod
-from steersman_common import podfeatures
 from steersman_common.kubelet.state import Waiting
 from steersman_common.newdefaults import is_on
-from steersman_common.references import Reference, environment_references, pod_references
+from steersman_common.pods import podfeatures
+from steersman_common.pods.references import Reference, environment_references, pod_references
 
 CHECKED_KINDS: Final = ("ConfigMap", "Secret", "PersistentVolumeClaim")
 

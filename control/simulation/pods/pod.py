@@ -22,7 +22,7 @@ from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar, outcome
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Terminated, Waiting
 from steersman_common.kubelet.status import LOW_ON_RESOURCE, deadline_failure, pod_status
-from steersman_common.podfeatures import UNSUPPORTED
+from steersman_common.pods.podfeatures import UNSUPPORTED
 
 EVICTION: Final = f"{LOW_ON_RESOURCE}: memory."
 

@@ -25,7 +25,7 @@ from control.store.etcd import rpc_pb2_grpc as rpc_grpc
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from control.store.interface import OverloadedError, StoreError, StoreFullError
 from steersman._tlsfiles import TlsFiles
-from steersman_common.cancellation import is_cancelled
+from steersman_common.process.cancellation import is_cancelled
 
 CALL_S: Final = 1.5  # timeout per attempt: slightly longer than an etcd election
 DEFRAGMENT_S: Final = 120.0  # a file of 2 GiB takes some 20 s on a good disk

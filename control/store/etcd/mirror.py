@@ -42,7 +42,7 @@ from control.store.keys import SortedKeys
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Mvcc, Version
 from steersman.clock import Clock
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.store.etcd")
 

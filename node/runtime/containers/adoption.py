@@ -25,7 +25,7 @@ from node.runtime.images.pull import Images
 from node.runtime.interface import ConnectionChanged, Exit, Stream
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.adoption")
 

@@ -20,7 +20,7 @@ from node.runtime.client import Containerd, wrap
 from node.runtime.containerd import events_pb2, task_events_pb2
 from node.runtime.containers import records
 from steersman.clock import Clock
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.events")
 

@@ -20,7 +20,7 @@ from node.runtime.containers import removal
 from node.runtime.containers.sandboxes import Sandboxes
 from node.runtime.containers.tracking import Containers
 from node.runtime.oci import userns
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.garbage")
 

@@ -27,7 +27,7 @@ from node.runtime.interface import (
     RuntimeFailure,
 )
 from steersman.clock import Clock, Entropy
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.starts")
 

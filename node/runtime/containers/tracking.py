@@ -33,7 +33,7 @@ from node.runtime.interface import Container, Exit, Exited, NotFound, RuntimeEve
 from node.runtime.oci.cgroups import Cgroups, container_path
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.tracking")
 

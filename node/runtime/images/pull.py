@@ -48,8 +48,6 @@ from node.runtime.interface import (
     RuntimeFailure,
 )
 from steersman.clock import Clock, Entropy
-from steersman_common.cancellation import cancel_all
-from steersman_common.containeroptions import Healthcheck, health_command
 from steersman_common.images import namespaces
 from steersman_common.images.client import Pauses
 from steersman_common.images.errors import Cause, RegistryError
@@ -57,9 +55,11 @@ from steersman_common.images.manifests import Manifest
 from steersman_common.images.platforms import Platform, candidates, select
 from steersman_common.images.reference import ImageNameError
 from steersman_common.images.remote import RemoteImage
-from steersman_common.logs import fields
-from steersman_common.room import NoRoomError
-from steersman_common.shell import shell_command
+from steersman_common.pods.containeroptions import Healthcheck, health_command
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.process.logs import fields
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.room import NoRoomError
 
 log = logging.getLogger("node.runtime.images.pull")
 

@@ -18,7 +18,7 @@ from node.runtime.containerd import content_pb2
 from node.runtime.images import reference
 from node.runtime.images.peers import NOT_YET, Peers, SharedPull, Tracker, content_key
 from node.runtime.interface import Image
-from steersman_common.httpserver import NOT_FOUND, PLAIN, Response, Stream
+from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Response, Stream
 
 log = logging.getLogger("node.runtime.images.pull")
 

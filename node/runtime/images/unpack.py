@@ -41,9 +41,9 @@ from node.runtime.images import capabilities, rebase
 from node.runtime.images.access import Reuse
 from node.runtime.images.sources import Chunks, Source
 from steersman.clock import Clock, Entropy, rfc3339
-from steersman_common.cancellation import cancel_all
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.manifests import Manifest
+from steersman_common.process.cancellation import cancel_all
 
 log = logging.getLogger("node.runtime.images.pull")
 

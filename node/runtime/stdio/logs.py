@@ -40,7 +40,7 @@ from typing import BinaryIO
 from node.runtime import metrics
 from node.runtime.interface import Stream
 from steersman.clock import Clock
-from steersman_common.logs import fields
+from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.stdio.logs")
 

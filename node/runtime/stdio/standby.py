@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import steersman_servers
-from steersman_common.limits import allow_all_open_files
+from steersman_common.process.limits import allow_all_open_files
 
 if TYPE_CHECKING:
     from node.runtime.interface import Stream
@@ -89,7 +89,7 @@ def _read(data_dir: Path) -> None:
     """Copy containers' output to their log files until SIGTERM arrives or the node's data directory is removed."""
     from node.runtime.stdio.logs import LogWriter  # noqa: PLC0415 - most standby processes exit before they need it
     from steersman.clock import SystemClock  # noqa: PLC0415
-    from steersman_common import logs  # noqa: PLC0415
+    from steersman_common.process import logs  # noqa: PLC0415
 
     logs.setup()
     allow_all_open_files()

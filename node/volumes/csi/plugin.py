@@ -31,8 +31,8 @@ from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver
-from steersman_common.csivolumes import DETACHING
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes.csi import DETACHING
 
 TOKEN_S: Final = 3600  # the token lifetime if a driver's request sets no expirationSeconds
 RESOURCE_EXHAUSTED: Final = grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]

@@ -22,7 +22,7 @@ from msgspec import Struct, field
 
 from node.volumes.locks import KeyedLocks
 from steersman._files import write_atomically
-from steersman_common.csivolumes import name_on_node
+from steersman_common.volumes.csi import name_on_node
 
 log = logging.getLogger(__name__)
 

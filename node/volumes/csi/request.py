@@ -16,9 +16,9 @@ from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Capability, Driver
 from node.volumes.plugin import VolumeUse
 from steersman.types.storage import CSIDriver, VolumeAttachment
-from steersman_common.csivolumes import attachment_name
 from steersman_common.kubelet.payload import group_of
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes.csi import attachment_name
 
 PLUGIN: Final = "kubernetes.io/csi"
 TOKENS: Final = "csi.storage.k8s.io/serviceAccount.tokens"

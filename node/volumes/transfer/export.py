@@ -24,7 +24,7 @@ from node.volumes import copies, diskimage, freezing, provisioned, shared, stagi
 from node.volumes.room import Allowance, Room
 from node.volumes.usage import tree_size
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.room import NoRoomError
+from steersman_common.volumes.room import NoRoomError
 
 # The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.
 KEEP_FREE: Final = 0.15

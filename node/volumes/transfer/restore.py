@@ -24,9 +24,9 @@ from steersman._files import sync_directory
 from steersman_common.gate import decide
 from steersman_common.gate.erasing import Overwrite
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
-from steersman_common.room import NoRoomError
-from steersman_common.volumearchives import BLOCK_FILE
+from steersman_common.volumes.archives import BLOCK_FILE
+from steersman_common.volumes.local import DIRECTORY, IMAGE, RESERVED, SIZE, WATCHED
+from steersman_common.volumes.room import NoRoomError
 
 
 class DataExistsError(ConfigError):

@@ -31,9 +31,9 @@ from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_common.gate.erasing import Overwrite, PathUser
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.lineage import Lineage
-from steersman_common.localvolumes import is_local
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.lineage import Lineage
+from steersman_common.volumes.local import is_local
 
 T = TypeVar("T")
 Frame = pb.StreamFrame

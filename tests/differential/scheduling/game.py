@@ -14,7 +14,7 @@ from itertools import count
 
 from steersman.selectors import from_label_selector
 from steersman.types.meta import LabelSelector
-from steersman_common.localvolumes import SELECTED_NODE
+from steersman_common.volumes.local import SELECTED_NODE
 from tests.differential.engine.client import Cluster
 from tests.differential.engine.documents import Json
 from tests.differential.scheduling.objects import (

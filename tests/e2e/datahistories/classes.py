@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from steersman.document import Document
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 
 SAFE_PARENT = f"{local.DEFAULT_PARENT}/safe"
 RESERVED, SAFE, SHARED, HAND_MADE = "reserved", "safe", "shared", "hand-made"

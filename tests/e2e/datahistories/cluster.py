@@ -15,10 +15,10 @@ from lab import hosts
 from steersman import ApiError, streams
 from steersman.document import Document, annotations_of
 from steersman.types import Node, Pod
-from steersman_common import localvolumes as local
-from steersman_common.references import claim_names
-from steersman_common.trash import TRASHED, TrashedVolume
-from steersman_common.volumedata import SWAPPING
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes import local
+from steersman_common.volumes.data import SWAPPING
+from steersman_common.volumes.trash import TRASHED, TrashedVolume
 from tests.e2e.datahistories import classes, contents
 from tests.e2e.datahistories.contents import DAMAGED, EMPTY, FILE_BYTES, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy, Observation, copy_of, read_volumes

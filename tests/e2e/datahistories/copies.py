@@ -8,7 +8,7 @@ from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from steersman.document import Document, annotations_of
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 from tests.e2e.datahistories import classes, contents
 from tests.e2e.datahistories.contents import EMPTY, NO_DATA, WAITING
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from node.flags.pressure import EVICTION_HARD
 from node.settings.pressure import thresholds
 from node.volumes import diskimage
-from steersman_common.localvolumes import DEFAULT_PARENT
+from steersman_common.volumes.local import DEFAULT_PARENT
 
 DISK_MIB, DISK_INODES = 400, 24_000
 MARGIN_SHARE = 0.0125  # of a disk: a node's own writes leave this much free above its eviction threshold

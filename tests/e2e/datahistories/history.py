@@ -20,7 +20,7 @@ from textwrap import indent
 from typing import NamedTuple
 
 from steersman.document import Document, annotations_of
-from steersman_common.volumedata import HELD
+from steersman_common.volumes.data import HELD
 from tests.e2e.advice import suggested_commands
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.cluster import CLAIMS, SmallDiskLab

@@ -24,7 +24,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from steersman_common.trash import TRASHED
+from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories import classes, database
 from tests.e2e.datahistories.cluster import SmallDiskLab
 from tests.e2e.datahistories.contents import GONE, NO_DATA, WAITING, shape_of

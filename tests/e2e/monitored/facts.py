@@ -13,7 +13,7 @@ from pytest import approx  # noqa: PT013 - it is on most lines
 from steersman import quantity
 from steersman.clock import parse_time
 from steersman.types import Node, Pod
-from steersman_common import backups
+from steersman_common.backups import results as backups
 from tests.e2e.monitored.cluster import Monitored
 
 SCRAPE_AGE_S = 30  # how much an age may differ, because it is read at another moment

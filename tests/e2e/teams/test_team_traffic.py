@@ -10,7 +10,7 @@ import pytest
 from steersman.document import Document
 from steersman.v1.streams_pb2 import InspectStart, StreamFrame
 from steersman.v1.streams_pb2_grpc import StreamsStub
-from steersman_common import mesh
+from steersman_common.network import mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 from tests.e2e.teams.team import Team
 

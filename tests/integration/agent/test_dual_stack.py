@@ -5,7 +5,7 @@ from __future__ import annotations
 from control.member import bootstrap
 from control.ranges.dualstack import Ipv6Ranges
 from steersman.types import Node, Pod
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 from tests.support.patience import until
 
 

@@ -29,8 +29,8 @@ from node.runtime.images.pull import Images
 from node.runtime.images.sources import PullSettings
 from node.runtime.interface import ImageUser, PullSecret, RegistryAuth, RuntimeFailure
 from steersman.types import Node
-from steersman_common import httpserver
 from steersman_common.images.platforms import Platform
+from steersman_common.transport import httpserver
 from tests.integration.agent.conftest import Host, eventually
 from tests.integration.registries import MockRegistry, index_of, noisy_image
 from tests.integration.runtime.conftest import Containerd as Daemon

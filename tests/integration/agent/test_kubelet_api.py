@@ -21,7 +21,7 @@ from control.ca.users import UserRecord, UserRecords
 from control.sessions.servingcertificates import CONTROL_PLANE_LABEL
 from node.kubeletapi import certificate, server
 from steersman.types import Node
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 from tests.integration.agent.conftest import Host, Plane, eventually
 
 RBAC = "rbac.authorization.k8s.io"

@@ -20,7 +20,7 @@ from node.metrics.usage import Reader, Size
 from node.pods.probes import Target, check, notify
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 from tests.support.fake_runtime import FakeRuntime
 
 

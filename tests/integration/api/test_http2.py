@@ -21,7 +21,7 @@ from control.ca.files import PkiFolder
 from steersman.clock import SystemClock
 from steersman.transport import credentials
 from steersman.v1 import cluster_pb2
-from steersman_common import http2library
+from steersman_common.transport import http2library
 from tests.support.http2 import connected
 from tests.support.patience import PATIENCE_S, wait_until
 

@@ -15,8 +15,8 @@ from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.history import History
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.sources import Sources
+from steersman_common.backups.savedcopies import Holder
 from steersman_common.gate.pruning import Facts, Prune
-from steersman_common.savedcopies import Holder
 from tests.integration.backup.manifests import NOW, OBJECTS, PROGRESS, manifest_of
 from tests.unit.cli.backup.documents import volume
 

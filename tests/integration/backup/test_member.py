@@ -14,7 +14,7 @@ from control.member import backups
 from control.store.encryption import key_ids_on_disk
 from steersman.clock import ManualClock
 from steersman.v1 import cluster_pb2
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 from tests.integration.served import InProcessCluster
 
 HOUR = 3600

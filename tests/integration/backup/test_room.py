@@ -13,8 +13,9 @@ import pytest
 from steersman.types import Node
 from steersman_cli.backup import catalog, erasure, room
 from steersman_cli.backup.restic import BackupError, NoSpaceError, Restic
-from steersman_common import conditionfields, mountpoints
-from steersman_common.room import DiskFloor, DiskFloors, disk_id
+from steersman_common.nodes import conditionfields
+from steersman_common.volumes import mountpoints
+from steersman_common.volumes.room import DiskFloor, DiskFloors, disk_id
 from tests.support.restic import create_repository
 
 MIB = 1 << 20

@@ -30,10 +30,10 @@ from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
-from steersman_common.cancellation import cancel_all
-from steersman_common.csivolumes import attachment_name
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.volumemounts import resolve_mounts
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.volumes.csi import attachment_name
 from tests.support.csi_driver import EVERYTHING, Driver, Trouble
 from tests.support.patience import PATIENCE_S, until
 

@@ -23,7 +23,7 @@ from node.envoy.secrets import Pair, self_signed
 from node.inspection import proxy
 from steersman.types import ConfigMap
 from steersman.types.proxy import LISTENER_HEADER
-from steersman_common.inspections import FindRoute, Url
+from steersman_common.nodes.inspections import FindRoute, Url
 from tests.integration.envoy.conftest import Node
 from tests.support.patience import PATIENCE_S, until
 from tests.support.ports import free_ports

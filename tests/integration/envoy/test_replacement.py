@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from node.envoy import instance, process, replacement
 from node.envoy.program import bundled_envoy
 from steersman.types.proxy import HeaderChanges
-from steersman_common.ingressproxy import USER
+from steersman_common.network.ingressproxy import USER
 from tests.integration.envoy.conftest import Node, named
 from tests.support.patience import until
 from tests.unit.control.ingress.asking import ingress, rule

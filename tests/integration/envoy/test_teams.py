@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from node.envoy.secrets import Pair
-from steersman_common import tracing
+from steersman_common.network import tracing
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.teams import A, B, Teams, two_teams
 from tests.support.patience import PATIENCE_S, until

@@ -38,7 +38,7 @@ from steersman import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 from tests.integration.faults.clients import KEYS, BrokenPromiseError, Change, Watcher, Writer
 from tests.integration.faults.hosts import CLIENT, Host, Site
 from tests.sim.linearizability import History

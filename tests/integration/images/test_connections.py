@@ -61,7 +61,7 @@ def test_ssl_cert_file_is_trusted(secure, certificates, monkeypatch):
 
 def test_the_systems_bundle_is_trusted_whatever_python_was_built_with(secure, certificates, monkeypatch):
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
-    monkeypatch.setattr("steersman_common.tls.SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
+    monkeypatch.setattr("steersman_common.transport.tls.SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
     assert pull(named(secure))
 
 

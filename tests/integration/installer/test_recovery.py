@@ -35,7 +35,7 @@ from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from steersman_cli.backup.restore import Outcome
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, FakeClient, Machine, Model
 from tests.interruptions import Result, Scenario, interrupt_each_step
 from tests.interruptions.steps import INJECTED, Injector

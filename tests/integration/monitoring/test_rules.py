@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from steersman_common.noderecovery import recover_command
+from steersman_common.nodes.recovery import recover_command
 from tests.integration.monitoring.cases import CASES, alerts, with_dependencies
 from tests.integration.monitoring.promtool import check, expect, scenario
 

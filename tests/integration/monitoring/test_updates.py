@@ -13,7 +13,8 @@ from monitoring.alertmanager.receivers import NotificationError
 from monitoring.manifests import NAMESPACE, Settings
 from steersman.testing import simulated_cluster
 from steersman.types import Deployment, Pod
-from steersman_common import localvolumes, prometheusconnection
+from steersman_common import prometheusconnection
+from steersman_common.volumes import local as localvolumes
 
 NOTIFIED = Settings(
     notifications=Notifications(("https://me:hunter2@hooks.test/T0KEN-12345",), "https://beat.test/UUID")

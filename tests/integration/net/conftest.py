@@ -27,7 +27,7 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.core import ContainerPort
 from steersman_common.annotations import ANNOUNCED_BY
-from steersman_common.ipfamilies import IPV4, IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE
+from steersman_common.network.ipfamilies import IPV4, IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE
 from tests.support.patience import PATIENCE_S
 
 NETNS = Path("/run/netns")

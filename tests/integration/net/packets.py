@@ -8,7 +8,7 @@ import socket
 from collections.abc import AsyncIterator
 from typing import Any
 
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 from tests.support.patience import PATIENCE_S
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from net.view import MeshView, PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman_common.ipfamilies import family_of
+from steersman_common.network.ipfamilies import family_of
 from tests.integration.net.packets import tcp, udp
 
 REFUSED_S = 0.4  # a packet that is dropped is waited for so long; the same way was open a moment before

@@ -19,7 +19,7 @@ from net.encryption import keeper
 from net.encryption.keys import PrivateKeys
 from net.view import Protection
 from steersman.types import Node
-from steersman_common import podencryption
+from steersman_common.network import podencryption
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
 from tests.support.patience import PATIENCE_S
 

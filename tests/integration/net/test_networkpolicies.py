@@ -11,7 +11,7 @@ import pytest
 
 from net.kernel.mesh import DSCP
 from steersman.types import EndpointSlice
-from steersman_common.ipfamilies import IPV4, IPV6
+from steersman_common.network.ipfamilies import IPV4, IPV6
 from tests.integration.net.packets import answering, tcp, udp
 from tests.integration.net.policies import PolicedPods
 from tests.support.patience import PATIENCE_S, until

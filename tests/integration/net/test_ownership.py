@@ -16,7 +16,7 @@ import pytest
 from net.kernel import guards, ownership
 from net.kernel.nft import Nftables, NftError
 from net.kernel.tables import TableSyncer, rebuild_commands
-from steersman_common.ipfamilies import IPV6
+from steersman_common.network.ipfamilies import IPV6
 from tests.integration.net.conftest import inside
 from tests.integration.net.packets import answering
 from tests.integration.net.policies import PolicedPods
@@ -28,7 +28,7 @@ AGENT = """
 import os, signal, sys
 sys.executable = sys.argv[1]
 from net.kernel import guards, tables
-from steersman_common.ipfamilies import IPV6
+from steersman_common.network.ipfamilies import IPV6
 syncer = tables.TableSyncer()
 syncer.sync([guards.unused_family(IPV6)])
 print(os.posix_spawnp("sleep", ["sleep", "600"], {}), flush=True)

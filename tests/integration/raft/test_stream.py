@@ -15,7 +15,7 @@ from control.raft import stream
 from control.raft import transport_pb2 as pb
 from control.raft.channels import server_credentials
 from control.raft.messages import Append, Entry
-from steersman_common.eventloop import EventLoop
+from steersman_common.process.eventloop import EventLoop
 from tests.integration.raft.conftest import Authority, Lab, start_all, write
 from tests.support.patience import PATIENCE_S, until
 

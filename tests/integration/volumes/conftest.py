@@ -16,7 +16,7 @@ from node.volumes import clones, diskimage
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
-from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER
+from steersman_common.volumes.local import COPY_OF, PROVISIONED_BY, PROVISIONER
 from tests.integration.volumes.transfers import room_without_trash
 
 MIB = 1 << 20

@@ -14,9 +14,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, health, provisioned, shared
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.plugin import VolumeUse
-from steersman_common import localvolumes as local
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.room import NoRoomError
+from steersman_common.volumes import local
+from steersman_common.volumes.room import NoRoomError
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 from tests.support.patience import wait_until
 

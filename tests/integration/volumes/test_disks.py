@@ -15,9 +15,8 @@ import pytest
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import disks, erasure, health, seenmounts, staging
-from steersman_common import localvolumes as local
-from steersman_common import mountpoints
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import local, mountpoints
 from tests.integration.volumes.conftest import Disk
 from tests.integration.volumes.transfers import Start, TransferHost
 

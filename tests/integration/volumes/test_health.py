@@ -18,8 +18,8 @@ from node.volumes import deletion, diskimage, health, inventory, provisioned, sh
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
-from steersman_common import localvolumes as local
 from steersman_common.kubelet.sources import ConfigError
+from steersman_common.volumes import local
 from tests.integration.volumes.conftest import MIB, Disk, fill, free, small_disk
 from tests.support.patience import wait_until
 

@@ -14,9 +14,9 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import inventory, lineage, provisioned
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_common.lineage import Lineage, Relation
-from steersman_common.localvolumes import LOSS_ACCEPTED
-from steersman_common.volumelisting import lineage_in
+from steersman_common.volumes.lineage import Lineage, Relation
+from steersman_common.volumes.listing import lineage_in
+from steersman_common.volumes.local import LOSS_ACCEPTED
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 
 Document = dict[str, Any]

@@ -23,10 +23,10 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import archives, clones, copies, deletion, health, provisioned, staging
 from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.transfer.streams import VolumeStreams
-from steersman_common import localvolumes as local
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.room import NoRoomError, disk_id
-from steersman_common.volumearchives import BLOCK_FILE
+from steersman_common.volumes import local
+from steersman_common.volumes.archives import BLOCK_FILE
+from steersman_common.volumes.room import NoRoomError, disk_id
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.transfers import Frame, Start
 from tests.integration.volumes.trashhost import Host

@@ -16,7 +16,7 @@ from node.host.commands import run
 from node.volumes import diskimage, erasure, provisioned
 from steersman._files import write_atomically
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import SIZE, WATCHED
+from steersman_common.volumes.local import SIZE, WATCHED
 from tests.integration.volumes.conftest import MIB, Disk, fill, free
 from tests.support.patience import wait_until
 

@@ -25,8 +25,8 @@ from node.volumes.transfer import export
 from steersman.types import Node, Pod
 from steersman_cli.volumes.recovery import affinity
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import LAYOUT
-from steersman_common.volumelisting import compare
+from steersman_common.volumes.listing import compare
+from steersman_common.volumes.local import LAYOUT
 from tests.integration.volumes.transfers import Frame, Peer, Start, TransferHost
 from tests.support.patience import wait_until
 

@@ -14,7 +14,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure, handmade, health, pathusers, provisioned, staging, trashfiles
 from steersman.types import Pod
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.trash import RESTORED_FROM, TrashedVolume
+from steersman_common.volumes.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until

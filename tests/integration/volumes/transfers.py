@@ -16,7 +16,7 @@ from node.volumes.room import Room
 from node.volumes.transfer.streams import VolumeStreams
 from steersman.clock import ManualClock
 from steersman.v1 import streams_pb2 as pb
-from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart
 

@@ -17,8 +17,8 @@ from node.volumes.room import Room
 from node.volumes.trash import Trash
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import TrashedVolume
 from tests.integration.volumes.conftest import MIB, Disk, free, small_disk
 
 THRESHOLD = 26 * MIB  # for evictions; below 16 MiB, the disk is about to be full

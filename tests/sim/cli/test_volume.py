@@ -8,7 +8,7 @@ import pytest
 
 from steersman.client import AsyncClient
 from steersman_cli.machine import nodepages
-from steersman_common.volumedata import RESTORING
+from steersman_common.volumes.data import RESTORING
 from tests.e2e.advice import advised
 from tests.sim.controllers.volumes import claim
 
@@ -97,5 +97,5 @@ def test_giving_up_a_restore_as_advised_frees_the_claims_name(steer, cluster, na
     metadata = {"name": "data", "annotations": {RESTORING: "b1"}}
     cluster.client.create(claim(volumeName="pvc-new") | {"metadata": metadata}, namespace=namespace)
     adopt = "volume adopt pvc-1 --node node-1"
-    steer(shlex.join(advised(steer(adopt, 1), "steersman_common.volumedata: steer delete pvc {}")))
+    steer(shlex.join(advised(steer(adopt, 1), "volumes.data: steer delete pvc {}")))
     assert f"adopted by claim {namespace}/data" in steer(adopt)

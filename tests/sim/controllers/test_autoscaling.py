@@ -14,7 +14,7 @@ from control.simulation.nodes import SAMPLES_S
 from steersman import ApiError
 from steersman.types import Deployment, Event
 from steersman.v1 import node_pb2
-from steersman_common import surges
+from steersman_common.pods import surges
 from tests.sim.controllers.conftest import deployment
 
 CPU = {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}

@@ -21,11 +21,11 @@ from steersman_cli.commands.apps.package import claims as package_claims
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes import listing, recovery, removal, trash, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_common import localvolumes as local
-from steersman_common import volumelisting
-from steersman_common.localvolumes import ADOPTED
-from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
-from steersman_common.volumedata import RESTORING, data_id, volume_state
+from steersman_common.volumes import listing as volumelisting
+from steersman_common.volumes import local
+from steersman_common.volumes.data import RESTORING, data_id, volume_state
+from steersman_common.volumes.local import ADOPTED
+from steersman_common.volumes.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}

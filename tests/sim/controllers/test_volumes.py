@@ -14,8 +14,8 @@ from steersman import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 from steersman_cli.volumes import recovery
-from steersman_common import volumelisting
-from steersman_common.localvolumes import (
+from steersman_common.volumes import listing as volumelisting
+from steersman_common.volumes.local import (
     ACTUAL_CAPACITY,
     DISK_FULL,
     JOURNAL,
@@ -26,7 +26,7 @@ from steersman_common.localvolumes import (
     journal_name,
     name_on_node,
 )
-from steersman_common.trash import PERIOD
+from steersman_common.volumes.trash import PERIOD
 from tests.sim.controllers.volumes import CLAIM, claim, nodes, pod_with_volume, storage_class
 
 BACKOFF_S = 12.0  # longer than a refused pod waits

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steersman_common.localvolumes import PROVISIONER
+from steersman_common.volumes.local import PROVISIONER
 from tests.support.objects import pod
 
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

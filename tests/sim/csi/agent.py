@@ -27,9 +27,9 @@ from node.volumes.volumes import Volumes
 from steersman import AsyncClient
 from steersman.types import Pod
 from steersman.v1 import node_pb2
-from steersman_common.cancellation import cancel_all
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.notfound import or_none
+from steersman_common.process.cancellation import cancel_all
 from tests.sim.csi.driver import NAME, Killed, NodePlugin, Storage
 
 

@@ -21,7 +21,7 @@ from control.simulation.cluster import SimulatedCluster
 from node.host import mounts
 from node.volumes.csi import driver, manager, records
 from steersman.types import Node, Pod
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 from tests.sim.csi.agent import Agent, next_turn
 from tests.sim.csi.driver import Storage
 from tests.sim.csi.sidecars import Sidecars

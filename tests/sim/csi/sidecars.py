@@ -11,7 +11,7 @@ from typing import Any
 from grpc import StatusCode
 
 from steersman import AsyncClient, quantity
-from steersman_common.csivolumes import attachment_name
+from steersman_common.volumes.csi import attachment_name
 from tests.sim.csi.driver import NAME, Fault, Storage
 
 ATTACHER = f"external-attacher/{NAME.replace('.', '-')}"

@@ -22,7 +22,7 @@ import pytest
 from steersman import quantity
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.references import claim_name, claim_names
+from steersman_common.pods.references import claim_name, claim_names
 from tests.sim.csi.cluster import Cluster, Step, running
 from tests.sim.csi.driver import LARGEST_GIB, Fault
 from tests.sim.csi.user import User

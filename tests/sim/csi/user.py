@@ -7,7 +7,7 @@ from typing import Any
 
 from steersman.types import Pod
 from steersman_common.notfound import or_none
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
 from tests.sim.csi.cluster import NODES, Cluster
 from tests.sim.csi.driver import LARGEST_GIB, NAME, Disk
 from tests.sim.csi.sidecars import PROVISIONER

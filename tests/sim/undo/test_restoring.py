@@ -13,8 +13,8 @@ import pytest
 from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
-from steersman_common.localvolumes import PROVISIONER
-from steersman_common.savedobjects import RESTORE_MANAGER
+from steersman_common.backups.savedobjects import RESTORE_MANAGER
+from steersman_common.volumes.local import PROVISIONER
 from tests.sim.undo.world import (
     CLAIM,
     POD,

@@ -11,7 +11,7 @@ from installer import agent
 from installer.flags import Flags
 from node.metrics import formerport
 from node.settings.listening import DEFAULTS, METRICS_FLAG
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 
 
 async def healthy_agent(request: httpserver.Request) -> httpserver.Response:

@@ -16,9 +16,9 @@ from steersman.errors import unavailable
 from steersman.types import Namespace, Node, ObjectMeta, Pod
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
-from steersman_common import proxyhealth
-from steersman_common.containeroptions import CONTAINER_OPTIONS
+from steersman_common.network import proxyhealth
 from steersman_common.newdefaults import API_OVER_IPV6
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 from tests.unit.installer.checks import checks
 
 

@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 
 from installer.host import FILES
 from net.plan import pod_link
-from steersman_common.ipfamilies import FAMILIES
+from steersman_common.network.ipfamilies import FAMILIES
 
 
 def test_every_interface_and_table_of_the_pod_network_is_removed() -> None:

@@ -15,10 +15,10 @@ from net.plan import TUNNEL, WIREGUARD_LINKS, Link, Peer, Route, Underlay, desir
 from net.view import HostNetwork, Protection
 from steersman.clock import ManualClock
 from steersman.types import Node
-from steersman_common import podencryption
 from steersman_common.checks.findings import Status
 from steersman_common.checks.health import judge_encryption
-from steersman_common.podencryption import PublicKeys, published_keys
+from steersman_common.network import podencryption
+from steersman_common.network.podencryption import PublicKeys, published_keys
 
 ON = Protection(encrypt=True, key_rotation_s=60)
 

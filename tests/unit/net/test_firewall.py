@@ -10,7 +10,7 @@ from net.firewall import firewalld, iptables, nftables
 from net.firewall.marks import Openings
 from net.firewall.ruleset import default_denials, misplaced
 from net.view import HostNetwork, OpenPort
-from steersman_common.ipfamilies import IPV4, IPV6
+from steersman_common.network.ipfamilies import IPV4, IPV6
 
 OURS = f"-A INPUT {iptables.ACCEPT_RULE}"
 

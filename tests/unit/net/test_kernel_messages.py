@@ -12,7 +12,7 @@ from net.kernel import conntrack, nft, tables, watch
 from net.kernel.fixedrules import family_table
 from net.kernel.ruleset import RuleTable
 from net.view import HostNetwork
-from steersman_common.ipfamilies import IPV4
+from steersman_common.network.ipfamilies import IPV4
 
 
 def message(kind, body=b""):

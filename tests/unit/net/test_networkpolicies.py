@@ -12,7 +12,7 @@ from net.networkpolicies import NetworkPolicies, PolicySnapshot, policy_rules
 from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman_common.networkpolicies import Party, read
+from steersman_common.network.networkpolicies import Party, read
 from tests.support.objects import stored_pod
 
 

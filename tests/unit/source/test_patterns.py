@@ -19,7 +19,7 @@ FLAGS_POSITION |= dict.fromkeys(("match", "fullmatch", "search", "findall", "fin
 OWN_INPUT = tuple(
     f"steersman_cli.{name}" for name in ("formats.columns", "formats.gotemplate", "images.dockerfile", "images.ignore")
 )
-OWN_INPUT += ("steersman_common.jsonpath",)  # a member passes it at most 1,024 characters
+OWN_INPUT += ("steersman_common.text.jsonpath",)  # a member passes it at most 1,024 characters
 # For each pattern that is a variable, an expression for its possible values.
 TABLES = {
     ("control.cel.formats", "pattern"): "compiled_by(__file__)",
@@ -33,7 +33,7 @@ TABLES = {
     ("control.insight.why.clues.mentions", "phrases"): "[*GOVERNING, *EXPECTED]",
     ("control.insight.why.clues.mentions", "pattern"): "GOVERNING.values()",
     ("steersman_cli.commands.admin.backup", "CLAIM_NAME if of_claim else DNS_LABEL"): "[CLAIM_NAME, DNS_LABEL]",
-    ("steersman_common.backupjob", "form"): "SFTP_FORMS",
+    ("steersman_common.backups.job", "form"): "SFTP_FORMS",
     ("steersman_common.foreign", "row.pattern"): "[row.pattern for rows in table.KEYS.values() for row in rows]",
     ("steersman_common.foreign", "row.values"): "[row.values for rows in table.KEYS.values() for row in rows]",
     ("steersman_common.valuetraps", "trap.keys"): "[trap.keys for trap in TRAPS.values()]",

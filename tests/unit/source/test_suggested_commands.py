@@ -1,4 +1,4 @@
-"""No message puts a value into a suggested command without `steersman_common.shell`."""
+"""No message puts a value into a suggested command without `steersman_common.text.shell`."""
 
 import ast
 import re

@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from steersman_cli.compose import convert
-from steersman_common import snapshots
+from steersman_common.backups import snapshots
 
 
 def test_an_old_name_gives_the_same_objects() -> None:

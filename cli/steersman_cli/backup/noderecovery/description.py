@@ -9,8 +9,8 @@ from steersman.types import Pod
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.backup.noderecovery.planning import GroupPlan, Recovery, volume_of
 from steersman_cli.backup.noderecovery.survey import Claim, claims_of, marker_of
-from steersman_common.noderecovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
-from steersman_common.savedobjects import controller_of
+from steersman_common.backups.savedobjects import controller_of
+from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
 
 Plan = pb.NodeRecoveryPlan
 

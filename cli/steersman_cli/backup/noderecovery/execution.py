@@ -26,10 +26,10 @@ from steersman_cli.volumes import recovery as volumes
 from steersman_cli.volumes import verification
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
-from steersman_common import localvolumes as local
-from steersman_common.noderecovery import recovering_message
+from steersman_common.nodes.recovery import recovering_message
 from steersman_common.notfound import ignoring, or_none
-from steersman_common.volumedata import data_id
+from steersman_common.volumes import local
+from steersman_common.volumes.data import data_id
 
 ATTACHMENTS: Final = "storage.k8s.io/v1/VolumeAttachment"
 READ_ATTEMPTS: Final = 3  # a prune that does not see our lock may repack the files that restic is reading

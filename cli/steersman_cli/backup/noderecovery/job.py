@@ -15,8 +15,8 @@ from steersman_cli.backup.noderecovery.repository import Repository
 from steersman_cli.backup.noderecovery.survey import marker_of
 from steersman_cli.backup.restic import Restic
 from steersman_cli.volumes import replacement
-from steersman_common import localvolumes as local
-from steersman_common.backupjob import Report
+from steersman_common.backups.job import Report
+from steersman_common.volumes import local
 
 REPORT_BYTES: Final = 4 << 20  # between two reports of a transfer
 

@@ -20,11 +20,11 @@ from steersman_cli.backup.noderecovery.survey import Group
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.machine import nodepages
 from steersman_cli.volumes.transfer import format_size
-from steersman_common import localvolumes as local
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.gate.erasing import is_part_of
-from steersman_common.savedobjects import controller_of
-from steersman_common.volumebuilder import path_of
-from steersman_common.volumelisting import ORPHANED, Listing
+from steersman_common.volumes import local
+from steersman_common.volumes.builder import path_of
+from steersman_common.volumes.listing import ORPHANED, Listing
 
 CALL_TIMEOUT_S: Final = 30.0
 ANY_POD: Final = {

@@ -25,13 +25,13 @@ from steersman_cli.backup.noderecovery.survey import Claim, Group, Objects, Surv
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import claim_key
 from steersman_cli.volumes.listing import list_volumes
-from steersman_common import localvolumes as local
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
-from steersman_common.savedobjects import controller_of
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import is_provisioned
-from steersman_common.volumelisting import Listing
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import local
+from steersman_common.volumes.data import is_provisioned
+from steersman_common.volumes.listing import Listing
 
 UNREACHABLE: Final = "node.kubernetes.io/unreachable"
 

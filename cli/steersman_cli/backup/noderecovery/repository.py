@@ -23,9 +23,9 @@ from steersman_cli.backup.history import History, saved_volume
 from steersman_cli.backup.noderecovery.survey import Claim
 from steersman_cli.backup.restic import BackupError, LockedError, Restic, ResticError
 from steersman_cli.volumes.transfer import Progress
-from steersman_common.savedcopies import Holder, SavedCopy
-from steersman_common.shell import shell_command
-from steersman_common.volumedata import data_id
+from steersman_common.backups.savedcopies import Holder, SavedCopy
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.data import data_id
 
 OPEN_TIMEOUT_S: Final = 45.0  # restic itself would retry an unreachable server for 15 minutes
 LOCK_ATTEMPTS: Final = 15

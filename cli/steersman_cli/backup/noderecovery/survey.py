@@ -18,11 +18,11 @@ import msgspec
 from steersman.document import Document, annotations_of
 from steersman.types import Pod
 from steersman_cli.backup.selection import claim_key
-from steersman_common import localvolumes as local
-from steersman_common.references import claim_names
-from steersman_common.savedobjects import controller_of, is_ephemeral_claim
-from steersman_common.volumedata import belongs_to, is_provisioned
-from steersman_common.volumelisting import compare
+from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes import local
+from steersman_common.volumes.data import belongs_to, is_provisioned
+from steersman_common.volumes.listing import compare
 
 RECOVERY: Final = "steersman.io/recovery"  # annotation of a volume: a `Marker`
 WORKLOADS: Final = ("apps/v1/StatefulSet", "apps/v1/Deployment", "batch/v1/CronJob")

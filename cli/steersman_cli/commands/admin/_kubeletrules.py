@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from steersman.types.core import Container, Pod, SecurityContext
 from steersman_common.kubelet.admission import NodeState, matches_selectors
 from steersman_common.kubelet.capabilities import granted
-from steersman_common.podresources import sidecars
+from steersman_common.pods.resources import sidecars
 
 UNSEEN = (
     "Containers get the rules when they next start. This list omits images that set HOSTNAME, hostPaths of the wrong "

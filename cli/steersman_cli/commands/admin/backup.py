@@ -44,7 +44,7 @@ from steersman_cli.framework.units import duration_option
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes.transfer import format_size
 from steersman_common.gate.pruning import DELETED_PERIOD_S
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
 DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"

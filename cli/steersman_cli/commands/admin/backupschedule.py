@@ -29,7 +29,7 @@ from steersman_cli.framework.output import (
 from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.backups import schedule_problem
+from steersman_common.backups.results import schedule_problem
 
 CALL_TIMEOUT_S: Final = 180.0  # long enough for the leader, and then the other members, to open the repository
 POLL_S: Final = 0.5

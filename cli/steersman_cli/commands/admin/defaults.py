@@ -15,25 +15,19 @@ from steersman_cli.commands.admin import _kubeletrules
 from steersman_cli.compose._claims import PROJECT
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line
 from steersman_cli.framework.session import Session
-from steersman_common import (
-    foreign,
-    mesh,
-    mountablesecrets,
-    nodebalancer,
-    podfeatures,
-    proxyhealth,
-    surges,
-    trash,
-    versions,
-)
-from steersman_common.clusteridentity import CREATED_BY_VERSION
+from steersman_common import foreign
+from steersman_common.cluster import versions
+from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
+from steersman_common.network import mesh, nodebalancer, proxyhealth
+from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
-from steersman_common.podsources import ALLOWED_SOURCES
-from steersman_common.shell import shell_command
-from steersman_common.volumezones import VOLUME_TOPOLOGY_LABELS
+from steersman_common.pods import mountablesecrets, podfeatures, surges
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes import trash
+from steersman_common.volumes.zones import VOLUME_TOPOLOGY_LABELS
 
 
 async def _forecast_trash(client: AsyncClient) -> list[str]:

@@ -23,7 +23,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.machine import sudo
 from steersman_common.checks.findings import Finding, Status, error, skipped
 from steersman_common.images import reference
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 
 DEFAULT_IMAGE: Final = "docker.io/library/busybox:latest"
 COLOURS: Final = {Status.OK: "green", Status.SKIPPED: None, Status.WARNING: "yellow", Status.ERROR: "red"}

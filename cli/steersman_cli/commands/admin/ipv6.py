@@ -19,8 +19,8 @@ from steersman_cli.framework.confirmation import confirm, yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.ipfamilies import IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE, is_routed
-from steersman_common.shell import shell_command
+from steersman_common.network.ipfamilies import IPV6, IPV6_POD_RANGE, IPV6_SERVICE_RANGE, is_routed
+from steersman_common.text.shell import shell_command
 
 EXPOSURE: Final = (
     "Ingresses, Gateways and the host ports of new pods will be open at the nodes' IPv6 addresses. Those addresses "

@@ -20,7 +20,7 @@ from steersman_cli.framework.output import (
 )
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 POLL_S: Final = 0.5  # how often a member that is catching up is checked
 

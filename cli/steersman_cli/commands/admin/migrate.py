@@ -29,8 +29,8 @@ from steersman_cli.migration.plan import Level, Options, Plan
 from steersman_cli.migration.source import MigrationError, Source
 from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
-from steersman_common.savedobjects import display_name
-from steersman_common.shell import shell_command
+from steersman_common.backups.savedobjects import display_name
+from steersman_common.text.shell import shell_command
 
 HEADINGS: Final = {
     Level.TRANSLATED: "Translated",

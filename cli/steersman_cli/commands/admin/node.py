@@ -22,11 +22,11 @@ from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option,
 from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common.durations import human_duration
-from steersman_common.localvolumes import OTHER_COPY_FOUND
-from steersman_common.noderecovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
+from steersman_common.nodes.recovery import BLOCKED, DELETE, DONE, KEEP, REPLACE, RESTORE, START_EMPTY
 from steersman_common.notfound import or_none
-from steersman_common.shell import shell_command
+from steersman_common.text.durations import human_duration
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.local import OTHER_COPY_FOUND
 
 Plan = pb.NodeRecoveryPlan
 

@@ -28,8 +28,8 @@ from steersman_cli.framework.confirmation import yes_option
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_rows
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
-from steersman_common import snapshots
-from steersman_common.shell import shell_command
+from steersman_common.backups import snapshots
+from steersman_common.text.shell import shell_command
 
 STATUS_TIMEOUT_S = 3.0  # per member, because a lost member never answers
 

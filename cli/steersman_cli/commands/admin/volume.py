@@ -37,11 +37,11 @@ from steersman_cli.volumes import (
     verification,
 )
 from steersman_cli.volumes.listing import list_trash, list_volumes
-from steersman_common.shell import shell_command
-from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
-from steersman_common.volumecopies import UNCLAIMED, copies_of
-from steersman_common.volumedata import data_id
-from steersman_common.volumelisting import MISSING, Listing, Volume
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.copies import UNCLAIMED, copies_of
+from steersman_common.volumes.data import data_id
+from steersman_common.volumes.listing import MISSING, Listing, Volume
+from steersman_common.volumes.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE
 
 NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 

@@ -56,7 +56,7 @@ def start(
     parent = os.getppid()
     require_servers("steer test-cluster")
     from steersman.testing import local_cluster  # noqa: PLC0415 - `steer --help` does not need it
-    from steersman_common import http2library  # noqa: PLC0415
+    from steersman_common.transport import http2library  # noqa: PLC0415
 
     if http2library.find() is None:
         click.echo(f"Warning: {http2library.MISSING}: {http2library.REMEDY}", err=True)

@@ -32,9 +32,9 @@ from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.session import Session, label_of
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
-from steersman_common.savedobjects import controller_of
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated

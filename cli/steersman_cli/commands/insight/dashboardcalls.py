@@ -34,7 +34,7 @@ from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.errors import message_of
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.session import Session
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow
 MAX_RUNS: Final = 8  # commands that are running, or whose output is kept

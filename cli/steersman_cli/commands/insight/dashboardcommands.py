@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from steersman.errors import bad_request
 from steersman_cli.framework.session import Session
-from steersman_common.shell import shell_join
+from steersman_common.text.shell import shell_join
 
 # Command templates. The parameter of a positional argument is required. A flag is left out if its parameter is empty.
 COMMANDS: Final = {

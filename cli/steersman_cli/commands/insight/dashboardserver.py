@@ -39,8 +39,8 @@ from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.localpeer import peer_uid
-from steersman_common.cancellation import cancel_all
-from steersman_common.httpserver import Head, Response, read_head
+from steersman_common.process.cancellation import cancel_all
+from steersman_common.transport.httpserver import Head, Response, read_head
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
 DASHBOARD_PATH: Final = "/ui/"  # its static files hold no cluster data, so they need no key

@@ -25,9 +25,9 @@ from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target, targets
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import IGNORED, LAST_APPLIED, changes
-from steersman_common.durations import human_duration
 from steersman_common.notfound import ignoring
-from steersman_common.terminal import printable
+from steersman_common.text.durations import human_duration
+from steersman_common.text.terminal import printable
 
 Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
 PATHS_SHOWN = 3  # changed fields in a row of `history`, without -o wide

@@ -22,8 +22,8 @@ from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
 from steersman_common import valuetraps
 from steersman_common.notfound import ignoring
-from steersman_common.shell import shell_command
-from steersman_common.terminal import printable
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
 
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
 ATTEMPTS: Final = 10  # controllers may write the status between the read and the write

@@ -16,7 +16,7 @@ from steersman.traces import Span, Trace
 from steersman_cli.commands.insight.changes import change_named
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data
 from steersman_cli.framework.session import Session
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 
 ENDPOINTS: Final = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT")
 DEFAULT_WIDTH: Final = 100

@@ -25,8 +25,8 @@ from steersman_cli.framework.options import dry_run_flag
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
 from steersman_cli.volumes.verification import await_confirmation
-from steersman_common.shell import shell_command
-from steersman_common.terminal import printable
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
 
 TIMEOUT_S: Final = 90.0
 POLL_S: Final = 0.2

@@ -31,11 +31,11 @@ from steersman_cli.framework.manifests import files_option, read_manifests, recu
 from steersman_cli.framework.output import DATA_FORMATS, aligned, format_option, print_data, print_line
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
 from steersman_cli.framework.units import duration_option
-from steersman_common.durations import human_duration
-from steersman_common.noderecovery import RECOVER
+from steersman_common.nodes.recovery import RECOVER
 from steersman_common.notfound import ignoring
-from steersman_common.shell import shell_command
-from steersman_common.terminal import printable
+from steersman_common.text.durations import human_duration
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
 
 MAX_CHECKED: Final = 4  # resource types that an undecided answer names
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}

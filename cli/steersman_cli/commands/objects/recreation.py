@@ -24,10 +24,10 @@ from steersman_cli.framework.manifests import Manifest, targets_of
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.volumes.recovery import CLAIMS
-from steersman_common import savedobjects
+from steersman_common.backups import savedobjects
+from steersman_common.backups.savedobjects import core_kind, display_name
 from steersman_common.notfound import ignoring
-from steersman_common.references import claim_names
-from steersman_common.savedobjects import core_kind, display_name
+from steersman_common.pods.references import claim_names
 
 CLAIM: Final = "PersistentVolumeClaim"
 POD_NEEDS: Final = {

@@ -15,7 +15,7 @@ from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target, label_of
 from steersman_cli.framework.units import duration_option
-from steersman_common.jsonpath import JsonPathError, relaxed, text_of
+from steersman_common.text.jsonpath import JsonPathError, relaxed, text_of
 
 
 def condition_of(text: str) -> Callable[[Document], bool]:

@@ -20,7 +20,7 @@ from steersman_cli.framework.options import F, dry_run_option, option_group
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session, label_of
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.gojson import go_json
+from steersman_common.text.gojson import go_json
 
 
 @dataclass(frozen=True, slots=True)

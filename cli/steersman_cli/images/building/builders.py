@@ -30,7 +30,7 @@ from steersman_cli.machine.offline import offline
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
-from steersman_common.scratch import scratch_directory
+from steersman_common.process.scratch import scratch_directory
 
 PROGRAMS = ("docker", "buildah", "podman")  # in the order of preference
 OLDEST_DOCKER = (23,)  # the first version with named build contexts

@@ -26,7 +26,7 @@ from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
-from steersman_common.scratch import scratch_directory
+from steersman_common.process.scratch import scratch_directory
 
 BASES = "steersman.invalid/base"  # a domain that never resolves
 

@@ -16,7 +16,7 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 from steersman_cli.images.ignore import Patterns
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 DOWNLOAD_TIMEOUT_S = 60  # timeout of each read, not of the whole download
 

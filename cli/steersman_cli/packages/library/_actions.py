@@ -17,7 +17,7 @@ from steersman_cli.packages.charts import ChartError, Values
 from steersman_cli.packages.fieldmanager import FIELD_MANAGER
 from steersman_cli.packages.library import _library
 from steersman_cli.packages.process import forward_signals
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 def run(

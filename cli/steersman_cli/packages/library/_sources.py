@@ -14,7 +14,7 @@ from steersman_cli.packages.charts import ChartError, Values, chart_name
 from steersman_cli.packages.helm import ACCESS_FLAGS
 from steersman_cli.packages.library import _integers, _library
 from steersman_cli.packages.repositories import repositories
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 # The keys of an entry in repositories.yaml, and the library's names for them.
 REPOSITORY_KEYS = ACCESS_FLAGS | {"pass_credentials_all": "pass_credentials_all"}

@@ -19,7 +19,7 @@ from steersman.texts import decoded
 from steersman_cli.packages.charts import ChartError, Values, merged
 from steersman_cli.packages.library import _library
 from steersman_cli.packages.library._integers import Integer, ValuePath
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 DOWNLOAD_TIMEOUT_S = 120  # as in Helm
 _DOCUMENT_SEPARATOR = re.compile(r"^---[ \t\r]*(?:#.*)?$", re.MULTILINE)

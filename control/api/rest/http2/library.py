@@ -10,7 +10,7 @@ from ctypes import py_object as user_data
 from functools import cache
 from typing import Any, Final
 
-from steersman_common import http2library
+from steersman_common.transport import http2library
 
 
 class FrameHeader(ctypes.Structure):

@@ -23,7 +23,7 @@ from steersman._streamframes import CLIENT_GONE
 from steersman.document import Document
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import AttachStart, ExecStart, StreamFrame, TerminalSize
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 SPDY_PROTOCOLS: Final = ("v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 CREATE_S: Final = 30.0  # how long a SPDY client may take to open all its streams

@@ -25,7 +25,7 @@ from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from control.api.rest.streams import tcp
 from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError, bad_request
-from steersman_common.cancellation import cancel_all, is_cancelled
+from steersman_common.process.cancellation import cancel_all, is_cancelled
 
 READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the transport is paused
 UNSENT_POLL_S: Final = 0.05  # the interval between checks whether a client has received all output

@@ -28,7 +28,7 @@ from steersman.client import AsyncClient
 from steersman.clock import Entropy
 from steersman.errors import bad_request, unavailable
 from steersman.types import EndpointSlice, Pod, Service
-from steersman_common import networkerrors
+from steersman_common.transport import networkerrors
 
 HOP_BY_HOP: Final = frozenset(
     (

@@ -29,7 +29,7 @@ from control.transport.duplex import BROKEN, Duplex
 from steersman._streamframes import CLIENT_GONE, FrameQueue
 from steersman.errors import ApiError, bad_request
 from steersman.v1.streams_pb2 import StreamFrame
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 SPDY_PROTOCOL: Final = "portforward.k8s.io"
 TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"

@@ -17,7 +17,7 @@ from aiohttp import web
 from control.api.rest.streams.connections import UpgradedConnection, requests_upgrade
 from control.api.rest.streams.spdy import Data, GoAway, Opened, Reset, Spdy, SpdyError, Window
 from steersman.errors import ApiError, bad_request
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 BUFFERED = 256 << 10  # bytes that all streams of a connection may hold unread
 MAX_UNSENT_REPLIES = 4096  # above this, stop reading from a client until it has read the replies

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, NamedTuple, Protocol
 
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 MAX_RETRANSMISSIONS: Final = 8  # the kernel doubles the delay each time, so this takes almost a minute
 RESET: Final = 7  # the TCP_CLOSE state, which an event loop does not notice unless it reads or writes

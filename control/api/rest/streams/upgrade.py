@@ -11,7 +11,7 @@ from aiohttp import web
 
 from control.api.rest.streams.connections import UpgradedConnection
 from control.api.rest.streams.session import ByteStream
-from steersman_common.cancellation import cancel_all
+from steersman_common.process.cancellation import cancel_all
 
 SWITCHING: Final = 101
 _CONNECTION: Final = frozenset(("connection", "keep-alive", "transfer-encoding", "content-length"))

@@ -23,11 +23,12 @@ from steersman.answers import Answer, Patch
 from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.core import ObjectReference
-from steersman_common import savedobjects, valuetraps
+from steersman_common import valuetraps
+from steersman_common.backups import savedobjects
 from steersman_common.changes import ABSENT, changes
 from steersman_common.managers import Manager, manager_of
-from steersman_common.references import pod_references
-from steersman_common.shell import shell_command, shell_join
+from steersman_common.pods.references import pod_references
+from steersman_common.text.shell import shell_command, shell_join
 
 SEVERITIES: Final = {Grade.WRONG: "critical", Grade.DEGRADED: "warning", Grade.WAITING: "info", Grade.NOTE: "info"}
 NOT_KNOWN: Final = "not known, but "

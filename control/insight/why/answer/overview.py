@@ -35,7 +35,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.types.core import ObjectReference
-from steersman_common.savedobjects import controller_of, core_kind
+from steersman_common.backups.savedobjects import controller_of, core_kind
 
 log = logging.getLogger(__name__)
 

@@ -31,7 +31,7 @@ from steersman.document import Document
 from steersman.types.core import ObjectReference
 from steersman.types.meta import PartialObject
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.inspections import Url
+from steersman_common.nodes.inspections import Url
 
 
 def answer(view: View, resource: Resource, namespace: str, name: str, *, since: int = 0, client: str = "") -> Answer:

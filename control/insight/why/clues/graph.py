@@ -17,8 +17,8 @@ from control.registry import Resource
 from control.store.interface import Cause
 from steersman.document import Document
 from steersman.types.core import ObjectReference
+from steersman_common.backups.savedobjects import controller_of, core_kind, owner_uids
 from steersman_common.changes import walk
-from steersman_common.savedobjects import controller_of, core_kind, owner_uids
 
 T = TypeVar("T")
 WORKLOADS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "CronJob", "Job")

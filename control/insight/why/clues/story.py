@@ -17,7 +17,7 @@ from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.answers import Finding
 from steersman.clock import rfc3339
-from steersman_common.backups import SCHEDULE_USER
+from steersman_common.backups.results import SCHEDULE_USER
 from steersman_common.changes import ABSENT, Change, changes
 
 MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop

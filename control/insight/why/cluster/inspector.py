@@ -25,8 +25,8 @@ import msgspec
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.proxy import Route
-from steersman_common import inspections
-from steersman_common.inspections import (
+from steersman_common.nodes import inspections
+from steersman_common.nodes.inspections import (
     NodeLoad,
     Outcome,
     PodLoad,
@@ -36,7 +36,7 @@ from steersman_common.inspections import (
     Sockets,
     Url,
 )
-from steersman_common.volumelisting import Disks
+from steersman_common.volumes.listing import Disks
 
 MAX_PROXIES: Final = 10  # the most proxies whose configurations are compared
 MAX_CONCURRENT: Final = 16  # questions; more could time out in an agent's queue

@@ -28,7 +28,7 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject
-from steersman_common.durations import human_duration
+from steersman_common.text.durations import human_duration
 
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")

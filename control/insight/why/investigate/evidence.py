@@ -27,7 +27,7 @@ from control.insight.why.observe.pods import pods
 from control.insight.why.observe.workloads import workloads
 from steersman.answers import Detail, Finding
 from steersman.types import Pod, Service
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
 
 MAX_DEPTH: Final = 3  # dependencies of dependencies
 MAX_SETTINGS: Final = 4  # shown below a cause; a longer list would point at nothing

@@ -21,8 +21,8 @@ from control.insight.why.fixes import Fix, Remedy, advise_check
 from control.insight.why.investigate import health
 from control.insight.why.observe.objects import missing
 from steersman.document import Document
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import git_manager_of
-from steersman_common.savedobjects import controller_of
 
 Explain = Callable[[Key, Document], Explanation]  # returns an object's most severe explanation
 

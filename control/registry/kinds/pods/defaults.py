@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
-from steersman_common.podresources import format_quantity, from_spec, requests_of, sum_containers
+from steersman_common.pods.resources import format_quantity, from_spec, requests_of, sum_containers
 
 Dict = dict[str, Any]
 

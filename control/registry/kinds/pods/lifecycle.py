@@ -13,7 +13,7 @@ from control.registry.context import Context
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
 from steersman.errors import ApiError, conflict
-from steersman_common.podresources import from_spec, qos_class
+from steersman_common.pods.resources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
 MIRROR = "kubernetes.io/config.mirror"  # the annotation of a pod that mirrors a static pod

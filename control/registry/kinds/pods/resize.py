@@ -17,7 +17,7 @@ from control.registry.kinds.pods.lifecycle import MIRROR
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 from steersman.document import Document
-from steersman_common.podresources import from_spec, qos_class
+from steersman_common.pods.resources import from_spec, qos_class
 
 RESIZABLE = ("cpu", "memory")
 LISTS = ("containers", "initContainers")

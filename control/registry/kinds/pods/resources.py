@@ -8,7 +8,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
 from steersman import quantity
-from steersman_common.podresources import format_quantity, from_spec, limits_of, requests_of, sum_containers
+from steersman_common.pods.resources import format_quantity, from_spec, limits_of, requests_of, sum_containers
 
 STANDARD: Final = ("cpu", "memory", "ephemeral-storage")
 HUGE_PAGES: Final = "hugepages-"

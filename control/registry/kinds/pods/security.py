@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
-from steersman_common.sysctls import IPC_PREFIXES
+from steersman_common.pods.sysctls import IPC_PREFIXES
 
 Context = Mapping[str, Any]
 

@@ -6,8 +6,8 @@ import re
 import shlex
 from contextlib import suppress
 
-from steersman_common import localvolumes as local
-from steersman_common.trash import PERIOD, TRASHED
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import PERIOD, TRASHED
 from tests.e2e.datahistories.copies import Copy
 from tests.e2e.datahistories.history import History, action
 from tests.e2e.datahistories.steps import volumes

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from steersman_cli.compose.convert import PROJECT
-from steersman_common.trash import TRASHED
+from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories.cluster import CLAIMS, mounted_claim
 from tests.e2e.datahistories.contents import EMPTY, GONE, WAITING
 from tests.e2e.datahistories.history import History, action

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from steersman_common.trash import TRASHED
+from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories import classes
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.history import History, action

@@ -9,8 +9,8 @@ from contextlib import suppress
 
 from steersman import quantity
 from steersman.document import Document
-from steersman_common.localvolumes import DEFAULT_PARENT
-from steersman_common.trash import ERASING, PERIOD, TRASHED
+from steersman_common.volumes.local import DEFAULT_PARENT
+from steersman_common.volumes.trash import ERASING, PERIOD, TRASHED
 from tests.e2e.datahistories import classes, database
 from tests.e2e.datahistories.cluster import VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, PLAIN, SHAPES, WAITING

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from steersman_common.trash import PERIOD, TRASHED
+from steersman_common.volumes.trash import PERIOD, TRASHED
 from tests.e2e.datahistories.contents import GONE
 from tests.e2e.datahistories.copies import STORAGE_HOST
 from tests.e2e.datahistories.history import History, action

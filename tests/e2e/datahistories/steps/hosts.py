@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from copy import deepcopy
 
-from steersman_common.trash import TRASHED
+from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories.contents import EMPTY, FILE_BYTES, GONE, WAITING
 from tests.e2e.datahistories.copies import ORPHANED
 from tests.e2e.datahistories.disks import DISK_MIB

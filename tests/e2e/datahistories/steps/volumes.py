@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from steersman_common.trash import TRASHED
+from steersman_common.volumes.trash import TRASHED
 from tests.e2e.datahistories.cluster import VOLUMES
 from tests.e2e.datahistories.contents import EMPTY, GONE, NO_DATA, WAITING
 from tests.e2e.datahistories.copies import ORPHANED, STORAGE_HOST, Copy

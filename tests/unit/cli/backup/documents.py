@@ -6,7 +6,7 @@ from typing import Any
 
 from steersman.types import Node
 from steersman_cli.volumes.recovery import affinity
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 
 
 def document(kind: str, name: str, **fields: Any) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from steersman_cli.backup import choice
-from steersman_common.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 
 HOLDER = Holder("shop/data", "rows", "pvc-1")
 

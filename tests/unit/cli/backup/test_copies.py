@@ -12,7 +12,7 @@ from steersman.goyaml import load
 from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.localvolumes import PROVISIONED_BY
+from steersman_common.volumes.local import PROVISIONED_BY
 from tests.support.objects import saved
 
 

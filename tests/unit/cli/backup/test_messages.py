@@ -18,7 +18,7 @@ from steersman_cli.backup.restore import Restorer
 from steersman_cli.commands.admin import backup, volume
 from steersman_cli.images import transfer
 from steersman_common.images.reference import parse
-from steersman_common.volumelisting import Listing
+from steersman_common.volumes.listing import Listing
 
 
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:

@@ -16,8 +16,8 @@ from steersman_cli.backup.noderecovery import description, placing, planning
 from steersman_cli.backup.noderecovery.repository import Copies, Repository, choose_together
 from steersman_cli.backup.noderecovery.survey import RECOVERY, Objects, survey
 from steersman_cli.backup.restic import BackupError, Restic
-from steersman_common.savedcopies import Holder, Quality, SavedCopy
-from steersman_common.volumelisting import ORPHANED, Listing, Volume
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.volumes.listing import ORPHANED, Listing, Volume
 from tests.unit.cli.backup.documents import document, node, volume
 
 MB = 10**6

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from steersman_cli.backup import claims
-from steersman_common.localvolumes import COPIED_TO
-from steersman_common.volumelisting import MISSING, ORPHANED, Listing, Volume
+from steersman_common.volumes.listing import MISSING, ORPHANED, Listing, Volume
+from steersman_common.volumes.local import COPIED_TO
 
 MARKED = {claims.RESTORED_TO: "n2"}
 

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 from steersman_cli.backup.selection import select_volumes
 from steersman_cli.backup.sources import Sources
-from steersman_common.localvolumes import JOURNAL
+from steersman_common.volumes.local import JOURNAL
 from tests.unit.cli.backup.documents import document, node, volume
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from steersman_cli.backup.claims import had_no_limit
-from steersman_common.localvolumes import ADOPTED, LAYOUT
+from steersman_common.volumes.local import ADOPTED, LAYOUT
 
 
 def volume(annotations):

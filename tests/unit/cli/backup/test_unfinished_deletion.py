@@ -10,7 +10,7 @@ import pytest
 from steersman_cli.backup.catalog import Manifest, SavedVolume
 from steersman_cli.backup.restore import Outcome, Restorer
 from steersman_cli.backup.selection import select_volumes
-from steersman_common.volumedata import deletion_claim
+from steersman_common.volumes.data import deletion_claim
 from tests.unit.cli.backup.documents import node, volume
 
 CLAIM = f"kube-system/{deletion_claim('old')}"

@@ -19,7 +19,7 @@ from steersman_cli.commands.workloads import autoscale
 from steersman_cli.framework import output
 from steersman_cli.framework.arguments import reorder_arguments
 from steersman_cli.main import run, steer
-from steersman_common.durations import human_duration
+from steersman_common.text.durations import human_duration
 
 
 @pytest.mark.parametrize(

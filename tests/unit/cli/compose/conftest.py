@@ -4,7 +4,7 @@ import json
 
 from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import Project
-from steersman_common.containeroptions import CONTAINER_OPTIONS
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 
 
 def converted(services, local=True, strict=False, **more):

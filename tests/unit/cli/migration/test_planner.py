@@ -17,8 +17,8 @@ from steersman_cli.migration.inventory import Inventory, title
 from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
-from steersman_common.localvolumes import FINGERPRINT
-from steersman_common.volumebuilder import Settings
+from steersman_common.volumes.builder import Settings
+from steersman_common.volumes.local import FINGERPRINT
 
 
 def make(path: str, api_version: str = "v1", metadata: Document | None = None, **fields: Any) -> Document:

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
 from steersman_common.gate import decide
 from steersman_common.gate.pruning import DAY_S, DELETED_PERIOD_S, MAX_STEP_S, DeletedAge, Facts, Prune
-from steersman_common.savedcopies import Holder, Quality, SavedCopy
 
 HOLDER = Holder("shop/data", "rows", "pvc-1")
 

@@ -12,7 +12,7 @@ from control.admission.noderestriction import admit
 from control.ca.identity import Caller
 from control.registry import REGISTRY
 from steersman.errors import ApiError
-from steersman_common.nodelabels import may_label
+from steersman_common.nodes.nodelabels import may_label
 from tests.support.objects import pod
 
 AGENT = "system:node:n1"

@@ -2,8 +2,8 @@
 
 import pytest
 
-from steersman_common import localvolumes as local
-from steersman_common.trash import PERIOD
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import PERIOD
 from tests.unit.control.admission.conftest import cluster, document, verdict
 
 HOME = document("Namespace", "ka", {"uid": "ka-uid"})

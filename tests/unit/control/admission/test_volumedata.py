@@ -10,8 +10,8 @@ from control.sessions.streams import target_of
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame, VolumesStart
-from steersman_common import localvolumes as local
-from steersman_common.trash import PERIOD
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import PERIOD
 from tests.unit.control.admission.conftest import request
 
 POLICY = "persistentVolumeReclaimPolicy"

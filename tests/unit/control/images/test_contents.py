@@ -9,7 +9,7 @@ from control.images import contents as module
 from control.images.contents import Contents, DigestError, RegistryFullError
 from control.images.peers import Peers
 from steersman.clock import ManualClock, SystemClock, SystemEntropy
-from steersman_common.room import Floor, Space
+from steersman_common.volumes.room import Floor, Space
 
 
 def digest_of(data):

@@ -10,7 +10,7 @@ from control.ingress.reach import Network, Reach
 from steersman.types import ObjectMeta, Service
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.proxy import AddressBlock, Route
-from steersman_common.networkpolicies import read
+from steersman_common.network.networkpolicies import read
 from tests.unit.control.ingress.asking import ingress, rule
 
 AUTH = Service.from_dict(

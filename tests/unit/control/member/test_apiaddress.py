@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from control.api.cluster.members import MemberAddresses
 from control.member import apiaddress, bootstrap
 from steersman.types import EndpointSlice, Service
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait
 from tests.support.clusters import new_cluster
 from tests.support.patience import until
 

@@ -9,7 +9,7 @@ import pytest
 from control.member.backupschedule.recoveries import NodeRecoveries
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
-from steersman_common.backupjob import Report
+from steersman_common.backups.job import Report
 
 
 class Children:

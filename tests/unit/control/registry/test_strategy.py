@@ -22,7 +22,7 @@ from control.registry import (
     to_scale,
 )
 from steersman.errors import ApiError
-from steersman_common.podresources import from_spec, qos_class
+from steersman_common.pods.resources import from_spec, qos_class
 
 PODS = REGISTRY.find(kind="Pod")
 

@@ -9,7 +9,7 @@ import pytest
 
 from control.registry import REGISTRY, fields, table
 from steersman.errors import ApiError
-from steersman_common.durations import human_duration
+from steersman_common.text.durations import human_duration
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 

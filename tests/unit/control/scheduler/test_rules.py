@@ -15,7 +15,7 @@ from control.scheduler.taints import eviction_time
 from steersman.clock import ManualClock
 from steersman.selectors import parse
 from steersman.types.core import NodeSelector, Taint, Toleration
-from steersman_common.nodeselector import selects
+from steersman_common.pods.nodeselector import selects
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod as pod
 

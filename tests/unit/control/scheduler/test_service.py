@@ -14,7 +14,7 @@ from steersman._reconciliation.events import reference
 from steersman.clock import rfc3339
 from steersman.types import Namespace, storage
 from steersman.types.policy import PodDisruptionBudget
-from steersman_common.localvolumes import SELECTED_NODE
+from steersman_common.volumes.local import SELECTED_NODE
 from tests.support.objects import pod
 from tests.support.patience import until
 from tests.unit.control.scheduler.cluster import CLAIM, OTHER_STORAGE, Cluster

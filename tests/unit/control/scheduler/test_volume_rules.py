@@ -7,7 +7,7 @@ from control.scheduler.explain import explain
 from control.scheduler.service import VolumeCaches
 from control.scheduler.volumes import unfit
 from steersman.types import storage
-from steersman_common.localvolumes import PROVISIONER
+from steersman_common.volumes.local import PROVISIONER
 from tests.support.caches import Caches
 from tests.unit.control.scheduler.conftest import make_node as node
 from tests.unit.control.scheduler.conftest import make_pod

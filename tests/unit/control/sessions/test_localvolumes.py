@@ -10,8 +10,8 @@ from control.controllers.storage.trash import Disposal, _trashed_volume
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume
 from steersman.v1.node_pb2 import TrashErasure
-from steersman_common.trash import TrashedVolume
-from steersman_common.volumebuilder import Settings, build_volume, request_of
+from steersman_common.volumes.builder import Settings, build_volume, request_of
+from steersman_common.volumes.trash import TrashedVolume
 from tests.sim.controllers.volumes import claim
 from tests.unit.control.sessions.plane import running_plane
 

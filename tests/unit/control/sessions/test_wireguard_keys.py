@@ -14,9 +14,9 @@ from node.settings.pressure import PressureSettings
 from node.settings.registration import Registration
 from node.status.nodestatus import HostFacts, NodeStatus
 from steersman.types import Node
-from steersman_common.conditionfields import ANNOTATION, PodNetworkProblem, annotation
-from steersman_common.nodebalancer import PortsInUse
-from steersman_common.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
+from steersman_common.network.nodebalancer import PortsInUse
+from steersman_common.network.podencryption import CONDITION, PodTrafficEncrypted, PublicKeys, published_keys
+from steersman_common.nodes.conditionfields import ANNOTATION, PodNetworkProblem, annotation
 from tests.unit.control.sessions.plane import running_plane
 
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))

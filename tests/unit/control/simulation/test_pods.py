@@ -14,7 +14,7 @@ from control.simulation.pods.host import Behavior, Host
 from control.simulation.pods.pod import SimulatedPod
 from steersman.clock import ManualClock
 from steersman.types.core import Container, ContainerStatus, Pod, PodStatus
-from steersman_common import podfeatures
+from steersman_common.pods import podfeatures
 
 SIDECAR = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
 INIT = {"name": "setup", "image": "setup"}

@@ -6,7 +6,7 @@ import pytest
 
 from lab.drill.drills import DRILLS, Scene
 from lab.topology import LabError
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 
 
 def scene_with_trash(node="one", namespace="shop", **metadata):

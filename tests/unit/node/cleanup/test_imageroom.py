@@ -8,7 +8,7 @@ import pytest
 from node.cleanup.imageroom import ImageRoom
 from node.volumes.room import Room
 from steersman.clock import ManualClock
-from steersman_common.room import NoRoomError
+from steersman_common.volumes.room import NoRoomError
 
 MIB = 1 << 20
 

@@ -12,7 +12,7 @@ from node.state.assignments import Assignments
 from steersman.types import Namespace, Node, Pod, Service
 from steersman.types.networking import NetworkPolicy
 from steersman.types.proxy import AddressBlock, Backend
-from steersman_common.destinations import ALLOWED_CIDRS
+from steersman_common.network.destinations import ALLOWED_CIDRS
 from tests.support.objects import stored_pod
 from tests.support.patience import PATIENCE_S, until
 

@@ -14,7 +14,7 @@ from node.envoy.replacement import LINGER_S
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman.types import ObjectMeta
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
-from steersman_common.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
+from steersman_common.network.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
 from tests.unit.node.envoy.conftest import OTHER, OWN, inputs, piece, service, unpacked
 
 TABLE = "mesh-default.web-80"

@@ -5,7 +5,7 @@ from control.admission.chain import CREATE, Request, View
 from control.registry import REGISTRY
 from node.envoy.tracing import collectors
 from steersman.types import Namespace, Service
-from steersman_common.tracing import LABEL
+from steersman_common.network.tracing import LABEL
 
 APPROVED = {"metadata": {"name": "monitoring", "labels": {LABEL: "true"}}}
 NAMESPACES = {"monitoring": Namespace.from_dict(APPROVED)}

@@ -14,7 +14,7 @@ assert libc.__register_atfork(libc.abort, None, None, None) == 0
 """
 EVENT_LOOP = """
 import asyncio
-from steersman_common.eventloop import EventLoop
+from steersman_common.process.eventloop import EventLoop
 loop = EventLoop()
 child = loop.run_until_complete(asyncio.create_subprocess_exec("true", start_new_session=True))
 assert loop.run_until_complete(child.wait()) == 0

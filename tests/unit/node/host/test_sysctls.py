@@ -6,7 +6,7 @@ import pytest
 
 from node.host import sysctls
 from steersman.types import Pod
-from steersman_common.sysctls import forbidden, parse_allowed
+from steersman_common.pods.sysctls import forbidden, parse_allowed
 
 WANTED = (("net.ipv4.tcp_syncookies", "0"), ("kernel.shm_rmid_forced", "1"))
 

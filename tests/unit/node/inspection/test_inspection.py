@@ -12,7 +12,7 @@ from node.inspection import names, proxy, sockets
 from node.pods.host import ClusterFacts
 from steersman.types import Secret
 from steersman.types.proxy import Chain, PathMatch, ProxyHost, RequestMatch, Route, TextMatch
-from steersman_common.inspections import ListSockets, Lookup, Outcome, Resolve, Url
+from steersman_common.nodes.inspections import ListSockets, Lookup, Outcome, Resolve, Url
 from tests.unit.control.insight.why.tls import tls_secret
 
 

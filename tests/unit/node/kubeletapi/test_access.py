@@ -6,7 +6,7 @@ from node.kubeletapi.access import ALLOWED_TTL_S, MAX_DECISIONS, REFUSED_TTL_S, 
 from node.state.tokens import TokenError
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
-from steersman_common.httpserver import Request
+from steersman_common.transport.httpserver import Request
 
 
 class Leader:

@@ -14,7 +14,7 @@ from node.flags.listening import listener_options
 from node.kubeletapi.listeners import Listeners
 from node.metrics import formerport
 from steersman.types import Pod
-from steersman_common import httpserver
+from steersman_common.transport import httpserver
 
 
 def kubelet_port(data_dir: Path, address: str) -> str:

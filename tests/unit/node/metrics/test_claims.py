@@ -18,7 +18,7 @@ from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.events import EventRecorder
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
+from steersman_common.volumes.local import PROVISIONED_BY, PROVISIONER
 from tests.unit.node.conftest import ManualTime, at_once
 
 

@@ -10,7 +10,7 @@ from prometheus_client.samples import Sample
 
 from node.metrics.storage import StorageUsage
 from steersman.clock import ManualClock
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes.trash import TrashedVolume
 from tests.unit.node.conftest import at_once
 
 

@@ -10,8 +10,8 @@ from node.network.mesh import NODE, Certificate, Mesh, StoredCertificates
 from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Namespace, ObjectMeta, Service
-from steersman_common import mesh
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.network import mesh
+from steersman_common.process.cancellation import cancel_and_wait
 from tests.unit.node.conftest import settle
 
 

@@ -22,9 +22,9 @@ from node.pods.checkpoint import Checkpoint, NetworkRecord
 from node.pods.host import ClusterFacts
 from node.state.assignments import Assignments
 from steersman.types import Namespace, Node, ObjectMeta, Pod
-from steersman_common import proxyhealth
 from steersman_common.kubelet.events import EventRecorder
-from steersman_common.proxyhealth import ProxyHealth
+from steersman_common.network import proxyhealth
+from steersman_common.network.proxyhealth import ProxyHealth
 from tests.unit.node.conftest import ManualTime, make_pod
 
 

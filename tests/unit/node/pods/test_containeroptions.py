@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from node.pods.healthcheck import DEFAULTS, HealthTracker
-from steersman_common.containeroptions import CONTAINER_OPTIONS, HEALTHY, Healthcheck
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS, HEALTHY, Healthcheck
 
 
 def annotated(**options):

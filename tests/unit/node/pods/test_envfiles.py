@@ -12,7 +12,7 @@ import pytest
 from node.pods.envfiles import MAX_BYTES
 from node.pods.worker import PodWorker
 from node.podspec.envfile import value_of
-from steersman_common import podfeatures
+from steersman_common.pods import podfeatures
 from tests.unit.node.conftest import Node, make_pod
 
 

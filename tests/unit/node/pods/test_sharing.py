@@ -5,7 +5,7 @@ import json
 import pytest
 
 from node.pods.sharing import MISSING_OWNER_S
-from steersman_common.containeroptions import CONTAINER_OPTIONS
+from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
 
 VPN = {"app": "vpn"}
 

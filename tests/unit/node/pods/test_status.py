@@ -19,7 +19,7 @@ from steersman_common.kubelet.backoff import crashes_after, restart_delay, resta
 from steersman_common.kubelet.phase import phase
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.status import pod_status
-from steersman_common.podresources import qos_class
+from steersman_common.pods.resources import qos_class
 
 NOW = "2026-01-01T00:00:00Z"
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from node.pods.unsupported import RECHECK_S
-from steersman_common import podfeatures
+from steersman_common.pods import podfeatures
 from tests.unit.node.conftest import Node, make_pod, settle
 
 CLAIMS = [{"name": "gpu", "resourceClaimName": "gpu"}]

@@ -7,9 +7,9 @@ import pytest
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import erasure, handmade, inventory, pathusers, provisioned, staging
 from steersman.types import Pod
-from steersman_common import localvolumes as local
 from steersman_common.gate.erasing import PathUser
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes import local
+from steersman_common.volumes.trash import TrashedVolume
 
 NAME = "pvc-00000001-0000-0000-0000-000000000000"
 

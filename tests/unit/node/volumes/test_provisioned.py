@@ -17,7 +17,7 @@ from node.volumes.provisioner import ProvisionedVolumes
 from node.volumes.room import Room
 from steersman.clock import ManualClock
 from steersman_common.kubelet.sources import ConfigError
-from steersman_common.localvolumes import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
+from steersman_common.volumes.local import COPY_OF, MOVING_TO, PROVISIONED_BY, PROVISIONER, name_on_node
 
 
 def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> PersistentVolume:

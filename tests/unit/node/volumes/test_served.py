@@ -20,7 +20,7 @@ from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_common.kubelet.volumemounts import resolve_mounts
-from steersman_common.volumedata import SWAPPING
+from steersman_common.volumes.data import SWAPPING
 from tests.support.patience import PATIENCE_S
 
 

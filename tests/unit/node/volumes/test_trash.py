@@ -18,9 +18,9 @@ from node.volumes.trash import SETTLE_S, TICK_S, Trash
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Pod
 from steersman.v1 import node_pb2
-from steersman_common import localvolumes as local
-from steersman_common.lineage import Lineage
-from steersman_common.trash import TrashedVolume
+from steersman_common.volumes import local
+from steersman_common.volumes.lineage import Lineage
+from steersman_common.volumes.trash import TrashedVolume
 
 MIB = 1 << 20
 CLAIM = {"kind": "PersistentVolumeClaim", "namespace": "shop", "name": "db", "uid": "c"}

@@ -29,8 +29,8 @@ from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import DATA_FORMATS, format_option, print_data, print_outcome, print_warnings
 from steersman_cli.framework.terminal import run_stream
-from steersman_common.shell import shell_command
-from steersman_common.terminal import printable
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
 
 _VOLUME: Final = re.compile(r"(?:(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):)?(?P<target>/[^:]*)(?::(?P<mode>[\w,]+))?")
 _PORT: Final = re.compile(

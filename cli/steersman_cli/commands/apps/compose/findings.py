@@ -10,8 +10,8 @@ from steersman_cli.compose._pods import SYSCTL_NOT_ALLOWED
 from steersman_cli.compose.notes import Finding
 from steersman_cli.compose.project import Project
 from steersman_cli.framework.output import print_warnings
-from steersman_common.shell import shell_command
-from steersman_common.terminal import printable
+from steersman_common.text.shell import shell_command
+from steersman_common.text.terminal import printable
 
 _RISK = "can expose or lose something, or keep a service from working"
 

@@ -28,8 +28,8 @@ from steersman_cli.compose.running import ProjectRunner, StartError
 from steersman_cli.compose.storage import object_name
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import R, Session
-from steersman_common import sysctls
-from steersman_common.localvolumes import SELECTED_NODE, node_of
+from steersman_common.pods import sysctls
+from steersman_common.volumes.local import SELECTED_NODE, node_of
 
 
 def say(text: str) -> None:

@@ -21,7 +21,7 @@ from steersman_cli.compose.convert import SERVICE, Conversion
 from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.units import duration_option
-from steersman_common.cancellation import cancel_and_wait
+from steersman_common.process.cancellation import cancel_and_wait
 
 EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
 # Events that Docker would report as an error of `up`, or that announce a loss of data.

@@ -23,12 +23,12 @@ from steersman_cli.packages.helm import Release
 from steersman_cli.volumes import trash, verification
 from steersman_cli.volumes.listing import list_trash
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_common.localvolumes import DATA_MISSING, DATA_UNCONFIRMED
+from steersman_common.backups.savedobjects import core_kind
 from steersman_common.notfound import or_none
-from steersman_common.savedobjects import core_kind
-from steersman_common.trash import RESTORED_CLAIM, TrashedVolume
-from steersman_common.volumedata import belongs_to, data_id
-from steersman_common.volumelisting import Volume
+from steersman_common.volumes.data import belongs_to, data_id
+from steersman_common.volumes.listing import Volume
+from steersman_common.volumes.local import DATA_MISSING, DATA_UNCONFIRMED
+from steersman_common.volumes.trash import RESTORED_CLAIM, TrashedVolume
 
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
 IGNORE_ADVICE: Final = "To roll back without that data, add --ignore-missing-data"

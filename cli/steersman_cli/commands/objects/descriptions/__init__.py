@@ -26,7 +26,7 @@ from steersman_cli.commands.objects.descriptions.workloads import (
 )
 from steersman_cli.formats import fullness
 from steersman_cli.framework.output import aligned
-from steersman_common.ipfamilies import host_port
+from steersman_common.network.ipfamilies import host_port
 
 WORKLOADS: Final = {  # the kinds that own their pods directly
     "DaemonSet": describe_daemon_set,
@@ -197,7 +197,7 @@ def _is_owned_by(document: Document, uid: str) -> bool:
 def _claims(pod: Document) -> set[str]:
     """The claims that a pod names."""
     from steersman.types.core import Pod  # noqa: PLC0415
-    from steersman_common.references import claim_names  # noqa: PLC0415 - only claims need it
+    from steersman_common.pods.references import claim_names  # noqa: PLC0415 - only claims need it
 
     return claim_names(Pod.from_dict(pod))
 

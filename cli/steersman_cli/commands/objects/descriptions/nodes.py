@@ -9,7 +9,7 @@ from steersman.document import Document
 from steersman.types.core import Pod
 from steersman_cli.commands.objects.descriptions.page import Page, age_of, condition_lines, label_lines, long_time
 from steersman_cli.framework.output import aligned
-from steersman_common.podresources import as_integers, reserved_requests, total_limits
+from steersman_common.pods.resources import as_integers, reserved_requests, total_limits
 
 
 def describe_node(page: Page, document: Document, pods: list[Document], now: dt.datetime) -> None:

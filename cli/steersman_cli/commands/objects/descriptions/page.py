@@ -10,8 +10,8 @@ from steersman.clock import parse_time
 from steersman.document import Document
 from steersman_cli.framework.output import aligned
 from steersman_common.changes import LAST_APPLIED
-from steersman_common.durations import human_duration
-from steersman_common.terminal import printable
+from steersman_common.text.durations import human_duration
+from steersman_common.text.terminal import printable
 
 Lines = list[str]
 

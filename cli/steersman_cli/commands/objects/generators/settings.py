@@ -20,7 +20,7 @@ from steersman_cli import envfiles
 from steersman_cli.commands.objects.generators import generator, meta
 from steersman_cli.framework.options import list_option, option_group
 from steersman_cli.framework.output import print_warnings
-from steersman_common.gojson import go_json
+from steersman_common.text.gojson import go_json
 
 DOCKER_KEY: Final = ".dockerconfigjson"
 _KEY: Final = re.compile(r"[-._a-zA-Z0-9]+")

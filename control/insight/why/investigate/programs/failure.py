@@ -17,7 +17,7 @@ from control.insight.why.fixes import Fix, Remedy
 from control.insight.why.observe.objects import configuration
 from steersman.types import Pod
 from steersman.types.core import Container, Volume, VolumeMount
-from steersman_common.references import claim_name
+from steersman_common.pods.references import claim_name
 
 _ABSOLUTE_PATH: Final = re.compile(r"(?<![\w:/.~-])/[\w.@+-][\w./@+-]{0,255}")
 _RELATIVE_PATH: Final = re.compile(r"""(?:['"`]|open |: )((?:\./)?\w[\w./-]{0,255})(?:['"`]|: [Nn]o such)""")

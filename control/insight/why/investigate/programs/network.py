@@ -16,7 +16,7 @@ from control.insight.why.fixes import Fix
 from control.insight.why.investigate.programs.failure import Failure
 from control.insight.why.observe.network import connections, hostnames
 from steersman.types import Node, Pod, Service
-from steersman_common.inspections import Sockets
+from steersman_common.nodes.inspections import Sockets
 
 _ADDRESS: Final = re.compile(
     r"(?<![\w.])(\d{1,3}(?:\.\d{1,3}){3}|localhost|::1)(?![\w.])(?:\]?:|\D{1,12}port )?(\d{1,5})?"

@@ -14,7 +14,7 @@ from control.insight.why.fixes import Fix
 from control.insight.why.investigate.programs.failure import Failure
 from control.insight.why.observe.objects import configuration, missing
 from steersman.types import Service
-from steersman_common.references import Reference, environment_references
+from steersman_common.pods.references import Reference, environment_references
 
 UNSET: Final = ("not set", "unset", "be set", "missing", "required", "unbound", "keyerror", "specif", "not provided")
 REJECTED: Final = (

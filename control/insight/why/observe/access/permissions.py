@@ -13,7 +13,7 @@ from control.insight.why.explanation import Explanation, Field, listed, wrong
 from control.insight.why.fixes import Advice, Reason
 from steersman.document import Document
 from steersman.types import Pod
-from steersman_common.shell import shell_join
+from steersman_common.text.shell import shell_join
 
 DENIAL: Final = re.compile(
     r'User "(?P<user>[^"]+)" cannot (?P<verb>\w+) resource "(?P<resource>[\w./*-]+)" in API group "(?P<group>[\w.*-]*)"'

@@ -25,9 +25,9 @@ from control.insight.why.ranking import by_severity
 from steersman.answers import Finding
 from steersman.types import Namespace, Pod, Service
 from steersman.types.core import ServicePort
-from steersman_common import mesh
-from steersman_common.inspections import Outcome
-from steersman_common.ipfamilies import IPV6, Family, families_of, host_port
+from steersman_common.network import mesh
+from steersman_common.network.ipfamilies import IPV6, Family, families_of, host_port
+from steersman_common.nodes.inspections import Outcome
 
 
 def follow(view: View, service: Service, client_name: str) -> list[Explanation]:

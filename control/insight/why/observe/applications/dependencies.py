@@ -22,7 +22,7 @@ from control.insight.why.observe.pods import pods
 from control.insight.why.observe.pods.listeners import target_port
 from steersman.types import Pod, Service
 from steersman.types.core import Container
-from steersman_common.inspections import PodLoad
+from steersman_common.nodes.inspections import PodLoad
 
 MAX_SERVICES: Final = 5  # the most addresses of one pod that are checked
 MIN_FAILURES: Final = 3  # many programs try an optional name once or twice

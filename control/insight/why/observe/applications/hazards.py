@@ -27,8 +27,8 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Node, Pod, Service
 from steersman.types.core import Container
-from steersman_common.inspections import ContainerLoad, NodeLoad, PodLoad, Stall
-from steersman_common.references import claim_name, claim_names
+from steersman_common.nodes.inspections import ContainerLoad, NodeLoad, PodLoad, Stall
+from steersman_common.pods.references import claim_name, claim_names
 
 IGNORE: Final = "steersman.io/why-ignore"  # an annotation with the names of hazards, separated by commas
 HARMFUL: Final = ("cpu-throttled", "memory-stall", "node-memory-stall", "conntrack-full", "flapping-readiness")

@@ -23,7 +23,7 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Pod
 from steersman.types.meta import PartialObject
-from steersman_common.references import config_map_names, secret_names
+from steersman_common.pods.references import config_map_names, secret_names
 
 
 def examine(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:

@@ -16,8 +16,8 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Event, Secret
 from steersman_common.annotations import EVENT_SECRET
-from steersman_common.inspections import Certificate
-from steersman_common.shell import shell_command
+from steersman_common.nodes.inspections import Certificate
+from steersman_common.text.shell import shell_command
 
 INVALID: Final = "has no valid TLS certificate"
 

@@ -19,7 +19,7 @@ from control.insight.why.observe.ingress import requests
 from control.insight.why.observe.network import services
 from steersman.answers import Finding
 from steersman.document import Document
-from steersman_common.inspections import Url
+from steersman_common.nodes.inspections import Url
 
 GATEWAY: Final = f"{GROUP}/v1/Gateway"
 MAX_LISTENERS: Final = 8  # the most listeners whose ports and certificates are checked

@@ -26,9 +26,9 @@ from steersman.answers import Finding
 from steersman.document import Document
 from steersman.types import Service
 from steersman.types.meta import PartialObject
-from steersman_common import nodebalancer
 from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points
-from steersman_common.inspections import Certificate, Url
+from steersman_common.network import nodebalancer
+from steersman_common.nodes.inspections import Certificate, Url
 
 UNREACHABLE: Final = "is unreachable"
 INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"

@@ -18,7 +18,7 @@ from control.insight.why.observe.network.services import endpoints
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.proxy import Route
-from steersman_common.inspections import Response, Routing, Url
+from steersman_common.nodes.inspections import Response, Routing, Url
 
 UNREACHABLE: Final = "is unreachable"
 MAX_REQUESTS: Final = 3  # per URL; each request goes through a different node

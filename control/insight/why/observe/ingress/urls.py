@@ -27,7 +27,7 @@ from steersman.document import Document
 from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman.types.proxy import Route
-from steersman_common.inspections import DEFAULT_PORTS, Url
+from steersman_common.nodes.inspections import DEFAULT_PORTS, Url
 
 INGRESS: Final = "networking.k8s.io/v1/Ingress"
 HTTP_ROUTE: Final = f"{GROUP}/v1/HTTPRoute"

@@ -19,9 +19,9 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Namespace, Node, Pod, Service
 from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
-from steersman_common import ingressproxy
-from steersman_common import networkpolicies as rules
-from steersman_common.ipfamilies import family_of
+from steersman_common.network import ingressproxy
+from steersman_common.network import networkpolicies as rules
+from steersman_common.network.ipfamilies import family_of
 
 UNREACHABLE = "is unreachable"
 

@@ -10,9 +10,9 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, as_clause, listed, symptom, wrong
 from control.insight.why.fixes import Remedy, fix_spec
 from steersman.types import Service
-from steersman_common import nodebalancer
 from steersman_common.foreign.values import requested_addresses
-from steersman_common.holders import held_ports
+from steersman_common.network import nodebalancer
+from steersman_common.network.holders import held_ports
 
 
 def examine(view: View, service: Service) -> Iterator[Explanation]:

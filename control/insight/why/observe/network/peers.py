@@ -7,7 +7,7 @@ from typing import Final
 
 from steersman.selectors import EQUALS, EXISTS, IN, Requirement, Selector
 from steersman.types import Pod
-from steersman_common.networkpolicies import Group, Labels, Rule
+from steersman_common.network.networkpolicies import Group, Labels, Rule
 
 NAME_LABEL: Final = "kubernetes.io/metadata.name"  # a namespace cannot be given another value
 

@@ -10,7 +10,7 @@ from control.insight.why.clues import mentions
 from control.insight.why.explanation import Field
 from control.insight.why.observe.pods.probes import PORT_VARIABLES
 from steersman.types import Service
-from steersman_common.inspections import DEFAULT_PORTS
+from steersman_common.nodes.inspections import DEFAULT_PORTS
 
 SCHEME_PORTS: Final = {
     **DEFAULT_PORTS,

@@ -10,7 +10,7 @@ from control.insight.why.fixes import Fix, Reason, advise_check
 from control.insight.why.observe.pods import pods
 from steersman.answers import Finding
 from steersman.types import Pod, Service
-from steersman_common.inspections import Lookup, Resolution
+from steersman_common.nodes.inspections import Lookup, Resolution
 
 STEP = "name resolution"
 

@@ -19,8 +19,8 @@ from control.insight.why.fixes import advise_check, fix_spec
 from control.insight.why.observe.pods import listeners
 from steersman.selectors import from_labels
 from steersman.types import Pod, Service
-from steersman_common.inspections import Sockets
-from steersman_common.shell import shell_command
+from steersman_common.nodes.inspections import Sockets
+from steersman_common.text.shell import shell_command
 
 UNREACHABLE: Final = "is unreachable"
 MAX_CANDIDATES: Final = 2  # the most label sets that are suggested for a selector that matches no pod

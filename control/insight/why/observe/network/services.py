@@ -41,7 +41,7 @@ from steersman.answers import Finding
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Pod, Service
 from steersman.types.core import ServicePort
-from steersman_common.ipfamilies import IPV6, Family, families_of
+from steersman_common.network.ipfamilies import IPV6, Family, families_of
 
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")

@@ -6,8 +6,8 @@ from control.insight.why.cluster.view import View
 from control.insight.why.fixes import Advice
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume
-from steersman_common.localvolumes import node_of
-from steersman_common.noderecovery import recover_command
+from steersman_common.nodes.recovery import recover_command
+from steersman_common.volumes.local import node_of
 
 
 def recover(node: str, first: str = "") -> Advice:

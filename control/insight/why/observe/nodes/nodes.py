@@ -17,9 +17,9 @@ from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume
-from steersman_common.localvolumes import node_of
-from steersman_common.relocation import FIND_MEMBERS
-from steersman_common.shell import shell_command
+from steersman_common.cluster.relocation import FIND_MEMBERS
+from steersman_common.text.shell import shell_command
+from steersman_common.volumes.local import node_of
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 

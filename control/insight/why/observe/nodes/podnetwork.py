@@ -14,7 +14,7 @@ from control.insight.why.explanation import Explanation, label, listed, symptom,
 from control.insight.why.fixes import advise
 from steersman.answers import Finding
 from steersman.types import Node, Pod
-from steersman_common.conditionfields import PodNetworkProblem
+from steersman_common.nodes.conditionfields import PodNetworkProblem
 
 MAX_EXAMINED_NODES: Final = 20  # per workload or Service
 

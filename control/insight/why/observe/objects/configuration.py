@@ -28,8 +28,8 @@ from steersman.clock import parse_time, rfc3339
 from steersman.types import Pod
 from steersman.types.core import Container, Volume
 from steersman_common import valuetraps
-from steersman_common.references import Reference, environment_references, pod_references
-from steersman_common.shell import shell_command
+from steersman_common.pods.references import Reference, environment_references, pod_references
+from steersman_common.text.shell import shell_command
 
 OUTDATED: Final = "runs with outdated configuration"
 

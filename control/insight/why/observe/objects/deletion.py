@@ -22,9 +22,9 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types import Node, Pod
+from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import git_manager_of
-from steersman_common.references import claim_names
-from steersman_common.savedobjects import controller_of
+from steersman_common.pods.references import claim_names
 
 # The cause of a pod's termination, by the reason of its DisruptionTarget condition.
 DISRUPTIONS: Final = {

@@ -18,8 +18,8 @@ from control.insight.why.observe.objects.deletion import restore_in_git
 from control.insight.why.ranking import strongest
 from steersman.document import Document
 from steersman.types import Namespace, Pod
+from steersman_common.backups.savedobjects import mappings
 from steersman_common.managers import manager_of
-from steersman_common.savedobjects import mappings
 
 MAX_NAMESPACES: Final = 30  # searched for a missing object; each read of a Secret is audited
 PRIVATE_KINDS: Final = ("PersistentVolumeClaim", "Secret", "ServiceAccount")

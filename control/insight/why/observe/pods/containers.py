@@ -43,13 +43,13 @@ from steersman.answers import Finding, LogReference
 from steersman.clock import parse_time
 from steersman.types import Event, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, FileKeySelector
-from steersman_common import podfeatures
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.containeroptions import valid_options_of
-from steersman_common.devices import DEVICE_UNAVAILABLE
-from steersman_common.durations import human_duration
-from steersman_common.envfiles import env_file
-from steersman_common.references import claim_name
+from steersman_common.pods import podfeatures
+from steersman_common.pods.containeroptions import valid_options_of
+from steersman_common.pods.devices import DEVICE_UNAVAILABLE
+from steersman_common.pods.envfiles import env_file
+from steersman_common.pods.references import claim_name
+from steersman_common.text.durations import human_duration
 
 REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code

@@ -8,7 +8,7 @@ from typing import Final
 from control.insight.why.cause import Cause
 from control.insight.why.explanation import Explanation, note, symptom
 from steersman.types import KubeObject, Pod
-from steersman_common import exits
+from steersman_common.pods import exits
 
 RUN_AGAIN: Final = "to run it again, use `steer compose start`"
 

@@ -19,8 +19,8 @@ from control.insight.why.fixes import Fix, Remedy, advise_check, fix_spec
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.core import Container, ContainerPort, ServicePort
-from steersman_common.inspections import Outcome, Sockets
-from steersman_common.ipfamilies import IPV6, family_of
+from steersman_common.network.ipfamilies import IPV6, family_of
+from steersman_common.nodes.inspections import Outcome, Sockets
 
 MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod

@@ -39,8 +39,8 @@ from steersman.selectors import from_label_selector
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.meta import LabelSelector, OwnerReference
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.references import claim_names
-from steersman_common.savedobjects import controller_of
+from steersman_common.backups.savedobjects import controller_of
+from steersman_common.pods.references import claim_names
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 MAX_OWNERS: Final = 4  # followed upwards from a pod; references may form a cycle

@@ -16,7 +16,7 @@ from control.insight.why.observe.storage import claims
 from steersman import quantity
 from steersman.types import Pod
 from steersman.types.core import PodSpec
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
 
 MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 

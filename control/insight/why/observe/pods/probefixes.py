@@ -11,7 +11,7 @@ from control.insight.why.fixes import Fix, fix_container
 from control.insight.why.observe.pods import listeners
 from steersman.types import Pod
 from steersman.types.core import Container, Probe
-from steersman_common.inspections import Sockets
+from steersman_common.nodes.inspections import Sockets
 
 KINDS: Final = ("readiness", "liveness", "startup")
 MAX_VERSIONS: Final = 20  # of a pod, which are searched for a success

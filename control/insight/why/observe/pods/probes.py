@@ -20,7 +20,7 @@ from control.insight.why.wording import shortened
 from steersman.answers import Finding, LogReference
 from steersman.types import Event, Pod, Service
 from steersman.types.core import Container, Probe
-from steersman_common.inspections import Sockets
+from steersman_common.nodes.inspections import Sockets
 
 SILENT: Final = "it exits with an error, and prints nothing"
 SLACK_S: Final = 5  # how much later than its probe allows a container may be killed

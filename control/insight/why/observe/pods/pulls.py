@@ -19,7 +19,7 @@ from steersman.types.core import Container
 from steersman_common.annotations import EVENT_CAUSE
 from steersman_common.images.errors import Cause as PullFailure
 from steersman_common.images.reference import ImageNameError, parse
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 FAILURES: Final = ("ErrImagePull", "ImagePullBackOff")  # the reasons for which a container waits
 REFUSALS: Final = (*FAILURES, "InvalidImageName", "ErrImageNeverPull")

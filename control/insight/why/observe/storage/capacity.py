@@ -13,8 +13,8 @@ from control.insight.why.fixes import Remedy, advise
 from steersman import quantity
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.localvolumes import DISK_FULL, READ_ONLY, RESIZE_FAILED
-from steersman_common.references import claim_names
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.local import DISK_FULL, READ_ONLY, RESIZE_FAILED
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 CHECK_DISK: Final = "check the disk of the volume's node (docs/operating/recover-volumes.md)"

@@ -32,10 +32,11 @@ from control.views.kinds import NODE_NOT_READY
 from steersman.answers import Finding
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
-from steersman_common.backups import live_copy_problem
+from steersman_common.backups.results import live_copy_problem
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import UseClaim
-from steersman_common.localvolumes import (
+from steersman_common.pods.references import claim_name, claim_names
+from steersman_common.volumes.local import (
     CLASS_MISMATCH,
     DATA_MISSING,
     DATA_UNCONFIRMED,
@@ -46,7 +47,6 @@ from steersman_common.localvolumes import (
     is_local,
     node_of,
 )
-from steersman_common.references import claim_name, claim_names
 
 CREATE: Final = "create it, or correct the claim name in the pod"
 MOUNT: Final = "mount or repair that disk, which may still have all of the data. Waiting pods then start by themselves"

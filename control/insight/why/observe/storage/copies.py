@@ -13,10 +13,9 @@ from control.insight.why.fixes import Advice, Remedy, advise
 from steersman.answers import Finding
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
-from steersman_common.lineage import Relation
-from steersman_common.trash import TRASHED, TrashedVolume
-from steersman_common.volumecopies import Copy, copies_of, rescue_command
-from steersman_common.volumelisting import (
+from steersman_common.volumes.copies import Copy, copies_of, rescue_command
+from steersman_common.volumes.lineage import Relation
+from steersman_common.volumes.listing import (
     MISSING,
     NOT_IN_CLUSTER,
     ORPHANED,
@@ -27,6 +26,7 @@ from steersman_common.volumelisting import (
     from_trash,
     join,
 )
+from steersman_common.volumes.trash import TRASHED, TrashedVolume
 
 MAX_NODES: Final = 200  # the most nodes that are searched for copies
 VOLUMES: Final = "v1/PersistentVolume"

@@ -26,8 +26,8 @@ from control.scheduler.volumes import NO_PROVISIONER, WAIT, class_of, incompatib
 from control.views import kinds as views
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common.references import claim_names
-from steersman_common.volumedata import RESTORING, unfinished_restore_advice
+from steersman_common.pods.references import claim_names
+from steersman_common.volumes.data import RESTORING, unfinished_restore_advice
 
 STATE: Final = "is not bound"
 

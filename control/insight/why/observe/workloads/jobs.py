@@ -38,7 +38,7 @@ from steersman.answers import Finding
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 
 def examine(view: View, job: Job) -> Iterator[Explanation]:

@@ -40,7 +40,7 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
-from steersman_common.shell import shell_command
+from steersman_common.text.shell import shell_command
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 FAILED_CREATE: Final = "FailedCreate"

@@ -10,8 +10,8 @@ import pytest
 from steersman.version import VERSION
 from steersman_cli.commands.admin.defaults import DEFAULTS, review
 from steersman_cli.doctor import cluster as doctor
-from steersman_common import trash
-from steersman_common.clusteridentity import CREATED_BY_VERSION
+from steersman_common.cluster.identity import CREATED_BY_VERSION
+from steersman_common.volumes import trash
 from tests.support.clusters import add_k3s_objects, bootstrapped
 from tests.support.objects import pod
 

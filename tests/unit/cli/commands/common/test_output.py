@@ -16,7 +16,7 @@ from steersman_cli.commands.objects.descriptions import description
 from steersman_cli.formats.documents import print_documents
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.output import aligned, print_line, print_warnings
-from steersman_common.terminal import printable
+from steersman_common.text.terminal import printable
 from tests.unit.control.api.conftest import ApiUnderTest
 
 TEXT = "\x1b]0;title\x07\rover\x9b2J\x08é"

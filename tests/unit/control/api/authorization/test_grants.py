@@ -12,7 +12,7 @@ from control.ca.identity import NODES
 from control.registry import REGISTRY
 from control.registry.kinds.rbac import GROUP
 from steersman import ApiError
-from steersman_common import trash
+from steersman_common.volumes import trash
 
 ANN = {"kind": "User", "name": "ann"}
 SECRETS = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]

@@ -6,7 +6,7 @@ import pytest
 
 from control.ca.identity import AUTHENTICATED, MASTERS, MEMBERS, Caller
 from steersman import ApiError, AsyncClient
-from steersman_common.savedobjects import RESTORE_MANAGER
+from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from tests.support.lenient import as_released, refused_variable
 
 VALID = {"name": "LEVEL", "value": "debug"}

@@ -10,7 +10,7 @@ from control.controllers.network.loadbalancer import View, addresses, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
-from steersman_common.holders import held_ports
+from steersman_common.network.holders import held_ports
 from tests.unit.control.controllers.network.balancers import POOL, service
 
 

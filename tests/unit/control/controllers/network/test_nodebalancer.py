@@ -7,7 +7,7 @@ import pytest
 from control.controllers.network.loadbalancer import CLASS
 from control.controllers.network.nodebalancer import CLOUD_FINALIZER, taken_ports
 from steersman.types import Node, Service
-from steersman_common.nodebalancer import condition_of
+from steersman_common.network.nodebalancer import condition_of
 from tests.unit.control.controllers.network.balancers import A, B, patched, served, settled
 
 

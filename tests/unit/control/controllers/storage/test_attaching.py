@@ -12,7 +12,7 @@ from steersman._reconciliation.intents import Create, Delete, Patch, RecordEvent
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import CSIDriver, PersistentVolume, VolumeAttachment
-from steersman_common.csivolumes import DETACHING, attachment_name, name_on_node
+from steersman_common.volumes.csi import DETACHING, attachment_name, name_on_node
 
 
 def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:

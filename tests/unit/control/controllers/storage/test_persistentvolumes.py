@@ -16,8 +16,8 @@ from control.scheduler.volumes import OLD_CLASS, unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common import localvolumes as local
-from steersman_common.localvolumes import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman_common.volumes import local
+from steersman_common.volumes.local import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

@@ -15,9 +15,17 @@ from steersman._reconciliation.intents import Create, Delete, Patch, Plan, Recor
 from steersman.clock import ManualClock
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from steersman_common import localvolumes as local
-from steersman_common.trash import AGE, CLASS_PERIOD, GONE_HINT, NAMESPACE_UID, PERIOD, RESTORED_FROM, TrashedVolume
-from steersman_common.volumedata import DATA_ID, RESTORING
+from steersman_common.volumes import local
+from steersman_common.volumes.data import DATA_ID, RESTORING
+from steersman_common.volumes.trash import (
+    AGE,
+    CLASS_PERIOD,
+    GONE_HINT,
+    NAMESPACE_UID,
+    PERIOD,
+    RESTORED_FROM,
+    TrashedVolume,
+)
 from tests.support.caches import Caches
 from tests.unit.control.controllers.workloads.intents import DELETING, NOON, event
 

@@ -11,7 +11,7 @@ import msgspec
 from control.insight.why.cluster.inspector import Unchecked
 from steersman.clock import parse_time
 from steersman.document import Document
-from steersman_common.inspections import ListSockets, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.agents import Agents
 from tests.unit.control.insight.why.world import Scene
 

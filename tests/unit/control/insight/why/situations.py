@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from steersman.clock import rfc3339
 from steersman.types.proxy import Backend, Route
-from steersman_common.inspections import (
+from steersman_common.nodes.inspections import (
     Certificate,
     Connect,
     FindRoute,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from control.insight.why.cluster.inspector import ListVolumes
-from steersman_common import localvolumes as local
+from steersman_common.volumes import local
 from tests.unit.control.insight.why.world import Scene, node
 
 CLAIM = "PersistentVolumeClaim"

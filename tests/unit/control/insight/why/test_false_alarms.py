@@ -5,7 +5,7 @@ import pytest
 from control.ingress import proxyservice
 from control.insight.why.answer import overview
 from control.member import bootstrap
-from steersman_common.inspections import CountBackends, FindRoute
+from steersman_common.nodes.inspections import CountBackends, FindRoute
 from tests.unit.control.insight.why.situations import (
     OWNED,
     SECRET,

@@ -3,7 +3,7 @@
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_common.inspections import ListSockets, Sockets
+from steersman_common.nodes.inspections import ListSockets, Sockets
 from tests.unit.control.insight.why.situations import OWNED, WEB, deployed, running, service, site
 from tests.unit.control.insight.why.world import START, above_evidence, crashed, pod
 

@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from steersman_common.localvolumes import FINALIZER
+from steersman_common.volumes.local import FINALIZER
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 
 TEXTS = ["x$(id)", "a; id", "a -n b", "x: steer version; id", "{0}"]

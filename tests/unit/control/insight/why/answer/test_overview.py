@@ -10,7 +10,7 @@ import pytest
 from control.insight.why.answer import overview
 from control.insight.why.cluster.source import StateSource
 from steersman.types import Event
-from steersman_common.inspections import ListSockets, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.situations import OWNER, WEB, deployed, service, site
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 

@@ -6,7 +6,7 @@ import pytest
 
 from control.registry import REGISTRY, strategic
 from steersman.clock import rfc3339
-from steersman_common.inspections import ListSockets, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.situations import RUNNING, WEB, service, site
 from tests.unit.control.insight.why.world import START, Scene, node, pod, waiting
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from steersman_common import podfeatures
-from steersman_common.inspections import ListSockets, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
+from steersman_common.pods import podfeatures
 from tests.unit.control.insight.why.situations import RUNNING, measured_application, running
 from tests.unit.control.insight.why.world import Scene, node, pod, waiting
 

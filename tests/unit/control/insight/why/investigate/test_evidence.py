@@ -7,7 +7,7 @@ import pytest
 from control.insight.why.answer import overview
 from control.registry import REGISTRY
 from steersman.clock import rfc3339
-from steersman_common.inspections import ListSockets, MeasurePod, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.situations import OWNER, RUNNING, WEB, deployed, measured_application, service, spec
 from tests.unit.control.insight.why.world import START, Scene, above_evidence, crashed, node, pod, texts, waiting
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_common.inspections import MeasurePod
+from steersman_common.nodes.inspections import MeasurePod
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, pod
 
 VOLUMES = [{"name": "a", "secret": {"secretName": "keys"}}, {"name": "b", "hostPath": {"path": "/srv"}}]

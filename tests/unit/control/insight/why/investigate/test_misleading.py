@@ -3,7 +3,7 @@
 import pytest
 
 from control.insight.why.clues import errors
-from steersman_common.inspections import MeasurePod
+from steersman_common.nodes.inspections import MeasurePod
 from tests.unit.control.insight.why.situations import RUNNING, env, failing, running
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from steersman_common.inspections import Connect
+from steersman_common.nodes.inspections import Connect
 from tests.unit.control.insight.why.situations import LOST, client_and_service, failing
 from tests.unit.control.insight.why.world import crashed
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from steersman_common.inspections import ListSockets, MeasurePod, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, MeasurePod, Socket, Sockets
 from tests.unit.control.insight.why.situations import RUNNING, VOLUMES, env, failing
 from tests.unit.control.insight.why.world import crashed, pod
 

@@ -3,7 +3,7 @@
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_common.inspections import ListSockets, Response, SendRequest, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Response, SendRequest, Socket, Sockets
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, deployed, env, failing, service, site, spec
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED
-from steersman_common.inspections import Connect, ListSockets, Lookup, Outcome, Resolve, Socket, Sockets
+from steersman_common.nodes.inspections import Connect, ListSockets, Lookup, Outcome, Resolve, Socket, Sockets
 from tests.unit.control.insight.why.situations import LOST, OK, WEB, client_and_service, resolution
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, texts
 

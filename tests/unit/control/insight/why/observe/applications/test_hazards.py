@@ -15,7 +15,7 @@ import yaml
 from control.insight.why.answer import overview
 from control.insight.why.observe.applications.hazards import IGNORE
 from steersman._mergepatch import merge_patch
-from steersman_common.inspections import CountBackends
+from steersman_common.nodes.inspections import CountBackends
 from tests.unit.control.insight.why import world as objects
 from tests.unit.control.insight.why.situations import LABELS, RUNNING, measured_application
 from tests.unit.control.insight.why.world import pod, texts

@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from steersman.clock import rfc3339
-from steersman_common.inspections import MeasurePod
+from steersman_common.nodes.inspections import MeasurePod
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, deployed
 from tests.unit.control.insight.why.world import START, Scene, crashed, node, pod, texts, waiting
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from control.insight.why.answer import questions
 from steersman.answers import Answer
-from steersman_common.inspections import FindRoute, Response, Routing, SendRequest, Url
+from steersman_common.nodes.inspections import FindRoute, Response, Routing, SendRequest, Url
 from tests.unit.control.insight.why.situations import DAY, ROUTING, site, with_certificate
 from tests.unit.control.insight.why.world import START, Scene, texts
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from steersman_common.inspections import ListSockets, Outcome, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Outcome, Socket, Sockets
 from tests.unit.control.insight.why.situations import WEB, service
 from tests.unit.control.insight.why.world import Scene, above_evidence, node, pod, texts, waiting
 

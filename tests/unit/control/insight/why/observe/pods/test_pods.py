@@ -8,7 +8,7 @@ import pytest
 
 from steersman.answers import LogReference
 from steersman.clock import rfc3339
-from steersman_common.inspections import ListSockets, Socket, Sockets
+from steersman_common.nodes.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
 
 NO_IMAGE = (

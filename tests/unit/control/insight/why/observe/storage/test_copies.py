@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from control.insight.why.cluster.inspector import ListVolumes
-from steersman_common import localvolumes as local
-from steersman_common.volumedata import HELD, RESTORING
+from steersman_common.volumes import local
+from steersman_common.volumes.data import HELD, RESTORING
 from tests.unit.control.insight.why.storage import CLAIM, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, node, texts
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from control.insight.state import storage
-from steersman_common.backups import ACCEPT_LIVE, LIVE_COPY, OPT_OUT
+from steersman_common.backups.results import ACCEPT_LIVE, LIVE_COPY, OPT_OUT
 from tests.unit.control.insight.why.world import Scene
 
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from control.views import kinds as views
-from steersman_common import localvolumes as local
-from steersman_common.localvolumes import SELECTED_NODE
+from steersman_common.volumes import local
+from steersman_common.volumes.local import SELECTED_NODE
 from tests.unit.control.insight.why.storage import CLAIM, add_volume, with_claim, with_missing_data
 from tests.unit.control.insight.why.world import Scene, above_evidence, crashed, node, pod, texts, waiting
 

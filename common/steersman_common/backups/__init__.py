@@ -1,0 +1,1 @@
+"""What members and `steer` share about backups and snapshots."""

@@ -1,0 +1,1 @@
+"""A cluster's identity, and the versions and addresses of its hosts."""

@@ -1,0 +1,1 @@
+"""The rules for pod traffic, Services, proxies and the mesh."""

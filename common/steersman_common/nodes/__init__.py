@@ -1,0 +1,1 @@
+"""What agents report in their Node objects and to the members."""

@@ -1,0 +1,1 @@
+"""What a long-running process needs: its event loop, logs, limits, memory and temporary files."""

@@ -1,0 +1,1 @@
+"""HTTP and TLS for Steersman's own connections."""

@@ -1,0 +1,254 @@
+"""Builds the PersistentVolumes of the provisioner `steersman.io/local`. Pure.
+
+Provisioning, clones, restores, moves and migrations all call `build_volume`, so a class means the same to each of them.
+
+`settings_for` takes the settings from the claim's class. A copy that stays in the class of its original also keeps what
+protected that volume: the policy Retain, its trash period, and the lack of a size limit. If that class cannot provide
+the volume any more, the copy is built like the original, so that a backup can always be restored. A claim of any other
+class gets what its class says, or is refused.
+
+A move keeps all settings of the volume, because the copies of its data are found by their path.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from steersman import quantity
+from steersman.document import Document, annotations_of
+from steersman.types import Node
+from steersman_common.volumes import local
+from steersman_common.volumes.listing import HOSTNAME
+from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
+
+OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation that overrides storageClassName
+SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
+HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data
+CLONE_ADVICE: Final = (
+    "To repair it, stop its pods, clone the claim into a new claim of its class (dataSource), and use the new claim"
+)
+# Annotations that describe the data on one node, and do not apply after a move.
+NODE_STATE: Final = (
+    local.COPY_OF,
+    local.LAYOUT,
+    local.ACTUAL_CAPACITY,
+    local.PROBLEM,
+    local.PROBLEM_MESSAGE,
+    local.PROBLEM_REASON,
+    local.MOVING_TO,
+    local.COPIED_TO,
+    local.MOVED_FROM,
+    local.LOSS_ACCEPTED,
+    local.OTHER_COPY,
+    local.LEFT_ON,
+)
+
+
+class UnsuitableClassError(ValueError):
+    """A claim's class cannot provide its volume. The message says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """What a class decides about a volume.
+
+    Attributes:
+        parent: the directory that contains the volume.
+        size: the class's parameter `size`.
+        class_period: the class's trash period.
+        period: the volume's own trash period, which overrides the class's.
+    """
+
+    parent: str = local.DEFAULT_PARENT
+    is_shared: bool = False
+    size: str = ""
+    reclaim_policy: str = "Delete"
+    mount_options: tuple[str, ...] = ()
+    class_period: str = ""
+    period: str = ""
+
+    @property
+    def has_size_limit(self) -> bool:
+        return not self.is_shared and self.size != local.WATCHED
+
+
+def class_name(document: Mapping[str, Any]) -> str:
+    """Return the name of a claim's or a volume's class, or ""."""
+    return annotations_of(document).get(OLD_CLASS, document["spec"].get("storageClassName") or "")
+
+
+def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:
+    parameters = storage_class.get("parameters") or {}
+    return Settings(
+        parent=parameters.get("path", local.DEFAULT_PARENT),
+        is_shared=parameters.get("shared") == "true",
+        size=parameters.get("size", ""),
+        reclaim_policy=storage_class.get("reclaimPolicy") or "Delete",
+        mount_options=tuple(storage_class.get("mountOptions") or ()),
+        class_period=annotations_of(storage_class).get(PERIOD, ""),
+    )
+
+
+def settings_of_volume(volume: Mapping[str, Any]) -> Settings:
+    spec, annotations = volume["spec"], annotations_of(volume)
+    return Settings(
+        parent=str(path_of(volume).parent),
+        is_shared="hostPath" in spec,
+        size=annotations.get(local.SIZE, ""),
+        reclaim_policy=spec.get("persistentVolumeReclaimPolicy") or "Retain",
+        mount_options=tuple(spec.get("mountOptions") or ()),
+        class_period=annotations.get(CLASS_PERIOD, ""),
+        period=annotations.get(PERIOD, ""),
+    )
+
+
+def path_of(volume: Mapping[str, Any]) -> PurePosixPath:
+    return PurePosixPath((volume["spec"].get("local") or volume["spec"]["hostPath"])["path"])
+
+
+def class_problem(claim: Mapping[str, Any], storage_class: Mapping[str, Any] | None) -> str:
+    """Return why a class cannot provide a claim's volume, or ""."""
+    spec = claim["spec"]
+    if storage_class is None:
+        return "the class does not exist"
+    if storage_class["provisioner"] != local.PROVISIONER:
+        return f"its provisioner is {storage_class['provisioner']}, and not {local.PROVISIONER}"
+    if settings_of_class(storage_class).is_shared:
+        return "shared volumes do not support volumeMode Block" if spec.get("volumeMode") == "Block" else ""
+    if not SINGLE_NODE_MODES.issuperset(spec["accessModes"]):
+        return "local volumes only support the access modes ReadWriteOnce and ReadWriteOncePod"
+    return ""
+
+
+def settings_for(
+    claim: Mapping[str, Any], storage_class: Mapping[str, Any] | None, saved: Mapping[str, Any] | None = None
+) -> Settings:
+    """Return the settings of a claim's volume. `saved` is the volume whose backup it gets. Raises UnsuitableClassError."""
+    problem = class_problem(claim, storage_class)
+    if saved is not None and class_name(claim) in ("", class_name(saved)):
+        settings = settings_of_volume(saved)
+        reference = saved["spec"].get("claimRef") or {}
+        if settings.period == "0" and reference.get("name") != claim["metadata"]["name"]:
+            settings = replace(settings, period="")  # nobody has asked to erase this claim's data at once
+        if storage_class is not None and not problem:
+            settings = inheriting(settings_of_class(storage_class), settings)
+    elif storage_class is None or problem:
+        raise UnsuitableClassError(problem)
+    else:
+        settings = settings_of_class(storage_class)
+    owners = claim["metadata"].get("ownerReferences") or ()
+    if any(owner.get("controller") and owner.get("kind") == "Pod" for owner in owners):
+        return replace(settings, period="0")  # ephemeral volumes would push real data out of the trash
+    return settings
+
+
+def inheriting(settings: Settings, original: Settings) -> Settings:
+    """Return a class's settings for a volume that takes the place of another, and must protect its data as well."""
+    return replace(
+        settings,
+        size=settings.size or original.size,
+        reclaim_policy=settings.reclaim_policy if original.reclaim_policy == "Delete" else "Retain",
+        period=original.period,
+    )
+
+
+def request_of(claim: Mapping[str, Any], capacity: str = "") -> Document:
+    """Return the part of a volume's spec that its claim decides. By default, the capacity is the requested one."""
+    spec, metadata = claim["spec"], claim["metadata"]
+    reference = {key: metadata[key] for key in ("namespace", "name", "uid") if key in metadata}
+    return {
+        "accessModes": list(spec["accessModes"]),
+        "capacity": {"storage": capacity or spec["resources"]["requests"]["storage"]},
+        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **reference},
+        "storageClassName": class_name(claim),
+        "volumeMode": spec.get("volumeMode", "Filesystem"),
+    }
+
+
+def build_volume(name: str, request: Document, settings: Settings, node: Node, directory: str = "") -> Document:
+    """Build a PersistentVolume. By default, its directory has its name. A shared volume's `node` creates and erases it."""
+    path = str(PurePosixPath(settings.parent, directory or name))
+    annotations = {
+        local.PROVISIONED_BY: local.PROVISIONER,
+        local.SELECTED_NODE: node.name,
+        local.SIZE: settings.size,
+        CLASS_PERIOD: settings.class_period,
+        PERIOD: settings.period,
+    }
+    spec = {**request, "persistentVolumeReclaimPolicy": settings.reclaim_policy}
+    if settings.is_shared:
+        spec["hostPath"] = {"path": path, "type": ""}
+    else:
+        spec["local"] = {"path": path}
+        spec["nodeAffinity"] = affinity(node)
+    if settings.mount_options:
+        spec["mountOptions"] = list(settings.mount_options)
+    metadata = {
+        "name": name,
+        "annotations": {key: value for key, value in annotations.items() if value},
+        "finalizers": [local.FINALIZER],
+    }
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+
+
+def moved_volume(old: Document, node: Node) -> Document:
+    """Build the PersistentVolume that replaces `old` on another node. It has no data there yet."""
+    new = build_volume(old["metadata"]["name"], old["spec"], settings_of_volume(old), node, path_of(old).name)
+    kept = {key: value for key, value in annotations_of(old).items() if key not in NODE_STATE}
+    new["metadata"]["annotations"] = kept | new["metadata"]["annotations"]
+    new["metadata"]["labels"] = old["metadata"].get("labels", {})
+    return new
+
+
+def affinity(node: Node) -> Document:
+    expression = {"key": HOSTNAME, "operator": "In", "values": [node.metadata.labels.get(HOSTNAME, node.name)]}
+    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
+
+
+def attainable_capacity(volume: Mapping[str, Any]) -> str:
+    """Return a volume's capacity. After a failed expansion, that is the earlier one."""
+    annotations = annotations_of(volume)
+    if annotations.get(local.PROBLEM_REASON) == local.RESIZE_FAILED and local.ACTUAL_CAPACITY in annotations:
+        return annotations[local.ACTUAL_CAPACITY]
+    return str(volume["spec"]["capacity"]["storage"])
+
+
+def restored_capacity(claim: Mapping[str, Any], saved: Mapping[str, Any]) -> str:
+    """Return the capacity of a volume that gets a saved volume's data. An expansion that had failed is left for later."""
+    requested, attained = str(claim["spec"]["resources"]["requests"]["storage"]), attainable_capacity(saved)
+    if quantity.units(requested) == quantity.units(str(saved["spec"]["capacity"]["storage"])):
+        return attained
+    return max(attained, requested, key=quantity.units)
+
+
+def enlarged_capacity(capacity: str, data_bytes: int) -> str:
+    """Return the capacity that existing data needs, or "" if `capacity` is enough."""
+    needed = int(data_bytes * HEADROOM)
+    return f"{(needed >> 20) + 1}Mi" if needed > quantity.units(capacity) else ""
+
+
+def mismatch(volume: Mapping[str, Any], storage_class: Mapping[str, Any] | None) -> str:
+    """Return why a volume of a shared class is not usable on all nodes, or "". Versions up to 0.6.0 built such volumes."""
+    annotations, name = annotations_of(volume), volume["metadata"]["name"]
+    node = annotations.get(local.SELECTED_NODE, "its node")
+    if "hostPath" in volume["spec"]:
+        return shared_image_message(name, node) if annotations.get(local.LAYOUT) == local.IMAGE else ""
+    is_built_in = storage_class is not None and storage_class["provisioner"] == local.PROVISIONER
+    if storage_class is None or not is_built_in or not settings_of_class(storage_class).is_shared:
+        return ""
+    return (
+        f"The class {storage_class['metadata']['name']} is shared, but the volume {name} is on the disk of {node}, and "
+        f"would be lost with that node. {CLONE_ADVICE}"
+    )
+
+
+def shared_image_message(volume: str, node: str) -> str:
+    """Explain a clone that an earlier version has stored as a disk image on shared storage."""
+    return (
+        f"The data of the shared volume {volume} is in a disk image, which only {node} can mount. {CLONE_ADVICE}. "
+        "Files that pods on other nodes have written are not in the image: copy them from the volume's directory on "
+        "such a node before you delete the claim"
+    )
