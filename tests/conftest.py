@@ -24,7 +24,7 @@ os.environ["PATH"] += f":{ROOT}/.tools/kubectl/usr/bin"  # scripts/setup unpacks
 pytest.register_assert_rewrite(
     "tests.unit.control.store.conformance",
     "tests.e2e.labs",
-    "tests.e2e.mesh",
+    "tests.e2e.network.mesh",
     "tests.kubectl.player",
     "tests.provisioning.commands",
     "tests.support.kinds",

@@ -54,7 +54,9 @@ def arrange(items: list[pytest.Item]) -> None:
 
 
 def has_own_lab(module: Path) -> bool:
-    return module.parent == TESTS / "provisioning" or (module.parent == TESTS / "e2e" and module.stem in LONG + SHORT)
+    return module.parent == TESTS / "provisioning" or (
+        module.is_relative_to(TESTS / "e2e") and module.stem in LONG + SHORT
+    )
 
 
 def _integration(items: list[pytest.Item]) -> dict[pytest.Item, Place]:

@@ -20,7 +20,7 @@ from tests.check.steps import DOCUMENT_TESTS
 from tests.check.testmap import TESTS
 
 EVERYTHING: Final = ("pyproject.toml", "installer/requirements.lock", "tests/conftest.py", "tests/groups.py")
-MANUAL: Final = "tests/e2e/test_manual.py::test_the_commands_of_a_page_work"
+MANUAL: Final = "tests/e2e/clients/test_manual.py::test_the_commands_of_a_page_work"
 RUNS_COMMANDS: Final = re.compile(r"^(?<!-->\n)```sh$|^<!-- (?!not run|file).*-->\n```sh$", re.MULTILINE)
 MANUAL_PAGE: Final = re.compile(r"(examples/[^/]+/)?README\.md|docs/(guides|start)/[^/]+\.md")
 IMPORT: Final = re.compile(r"^ *from (tests[\w.]*) import (\([^)]*|.*)", re.MULTILINE)

@@ -60,7 +60,7 @@ NEEDS = {
     "public-dashboards": Need(
         'test -d "$STEERSMAN_PUBLIC_DASHBOARDS"',
         "run ./check public-dashboards DIRECTORY or set STEERSMAN_PUBLIC_DASHBOARDS, "
-        "as tests/e2e/test_public_dashboards.py describes",
+        "as tests/e2e/monitoring/test_public_dashboards.py describes",
     ),
     "kubernetes-tests": Need(
         'test -x "$STEERSMAN_KUBERNETES_PROGRAMS/e2e.test"',

@@ -73,7 +73,7 @@ def _marked(suite: str) -> list[str]:
 
 _SCENARIOS = sorted(path.stem for path in ROOT.glob("tests/vm/scenarios/*.py"))
 _SITE = "tests/provisioning/test_site.py"
-_IMAGES = "tests/e2e/test_images.py"
+_IMAGES = "tests/e2e/images/test_images.py"
 _UPGRADES = "python -m tests.provisioning.upgrades"
 _DIFFERENTIAL = "python -m tests.differential"
 _FAULTS = "python -m tests.integration.faults.run"
@@ -99,11 +99,16 @@ _ALL = (
     Suite(
         "outages",
         "Applications while the cluster's components fail",
-        ("python -m tests.e2e.outages --control 3 --minutes 1",),
+        ("python -m tests.e2e.cluster.outages --control 3 --minutes 1",),
         budget_min=3,
         whole_core=True,
     ),
-    Suite("volumes", "Volumes while agents, nodes and disks fail", ("python -m tests.e2e.volumefaults",), budget_min=1),
+    Suite(
+        "volumes",
+        "Volumes while agents, nodes and disks fail",
+        ("python -m tests.e2e.volumes.volumefaults",),
+        budget_min=1,
+    ),
     Suite("data", "The advice of the commands that handle data, and returning nodes", budget_min=1.5),
     Suite("interruptions", "Backups and restores that are interrupted", budget_min=2),
     Suite(
@@ -277,14 +282,14 @@ _SOAK = (
     Suite(
         "data-histories",
         "Generated histories of the commands that handle data",
-        ("tests/e2e/test_data_histories.py",),
+        ("tests/e2e/volumes/test_data_histories.py",),
         {"DATA_STEPS": "240", "DATA_SEED": SEED, "DATA_FULL": "1"},
         needs=("root", "postgresql", "glusterfs"),
     ),
     Suite(
         "ageing",
         "A lab through suspends, clock jumps, reboots and renewals",
-        ("tests/e2e/test_ageing.py",),
+        ("tests/e2e/cluster/test_ageing.py",),
         {"AGEING": "60", "AGEING_SEED": SEED, "E2E_MEMBERS": "3"},
     ),
     Suite(
@@ -328,7 +333,7 @@ _SOAK = (
             "tests/integration/backup",
             "tests/integration/installer",
             "tests/integration/test_interrupted_ca_rotation.py",
-            "tests/e2e/test_interrupted_move.py",
+            "tests/e2e/volumes/test_interrupted_move.py",
             *_marked("interruptions"),
         ),
         {"INTERRUPTIONS": "all", "NODE_FAILURES": "all"},
@@ -336,20 +341,20 @@ _SOAK = (
     Suite(
         "long-outages",
         "Applications through ten minutes without a control plane",
-        ("python -m tests.e2e.outages --control 3 --minutes 10",),
+        ("python -m tests.e2e.cluster.outages --control 3 --minutes 10",),
         whole_core=True,
     ),
     Suite(
         "monitoring-faults",
         "Alerts and dashboards during every fault",
-        ("tests/e2e/test_monitoring_truth.py",),
+        ("tests/e2e/monitoring/test_monitoring_truth.py",),
         {"MONITORING_FAULTS": "all"},
         whole_core=True,
     ),
     Suite(
         "every-outage",
         "One message for the outage of each host of a lab",
-        ("tests/e2e/test_monitoring_path.py",),
+        ("tests/e2e/monitoring/test_monitoring_path.py",),
         whole_core=True,
     ),
     Suite("quiet-rollouts", "No message during half an hour of rollouts", settings={"ROLLOUT_MINUTES": "30"}),
@@ -387,7 +392,7 @@ _SOAK = (
     Suite(
         "compose",
         "All samples, and a comparison with Docker Compose",
-        ("tests/e2e/test_compose_samples.py", "python -m tests.e2e.composecomparison"),
+        ("tests/e2e/compose/test_compose_samples.py", "python -m tests.e2e.compose.comparison"),
         {"COMPOSE": "all"},
     ),
     Suite(
@@ -399,7 +404,7 @@ _SOAK = (
     Suite(
         "releases",
         "Upgrades from each release with both installers, their checks, and old backups",
-        (_UPGRADES, f"{_UPGRADES} --ansible", "tests/e2e/test_released_data.py"),
+        (_UPGRADES, f"{_UPGRADES} --ansible", "tests/e2e/backups/test_released_data.py"),
         {"RELEASED": "1"},
         needs=("root", "history"),
         lock="releases",
@@ -407,7 +412,7 @@ _SOAK = (
     Suite(
         "ansible-oldest",
         "All playbooks with the oldest ansible-core",
-        (*_marked("ansible"), _SITE, "tests/e2e/test_clients.py::test_ansibles_kubernetes_modules_work"),
+        (*_marked("ansible"), _SITE, "tests/e2e/clients/test_clients.py::test_ansibles_kubernetes_modules_work"),
         {"ANSIBLE": "all"},
         needs=("root", "python3.11"),
         tool=("python3.11", "ansible-core==2.14.*"),

@@ -3,9 +3,9 @@
 The versions are whatever lies beside the `kubectl` on the PATH (`kubectl.1.27`, `kubectl.1.33`, …), the `kubectl`
 itself, and Debian's `kubernetes-client` as `scripts/setup --dev` unpacked it. The newest of them runs every scenario,
 the oldest those in which it asks the server in another way (`selection`; its streams are in
-`tests/e2e/test_kubectl_streams.py`); with STEERSMAN_KUBECTL=both these two run each scenario, with `all` every
+`tests/e2e/clients/test_kubectl_streams.py`); with STEERSMAN_KUBECTL=both these two run each scenario, with `all` every
 version does, and with `1.29` that one. With STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd
-(`tests/e2e/test_etcd_store.py` always runs a few there).
+(`tests/e2e/cluster/test_etcd_store.py` always runs a few there).
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ import pytest
 
 from lab import hosts
 from lab.topology import Host
-from tests.e2e.composecomparison import write_images
+from tests.e2e.compose.comparison import write_images
 from tests.e2e.raised import eventually
 from tests.provisioning.commands import STEER, TRACES, everywhere, fails, give, join
 from tests.provisioning.plays import COMMAND_S, Site, variants

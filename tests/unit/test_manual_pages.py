@@ -1,4 +1,4 @@
-"""The pages that `tests/e2e/test_manual.py` follows mark their code blocks correctly."""
+"""The pages that `tests/e2e/clients/test_manual.py` follows mark their code blocks correctly."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ case \$suite in # the kernel passes its unknown arguments on as environment vari
     run_tests tests/integration/runtime/test_guest_selinux.py ;;
   wireguard)
     mkdir -p /var/lib/steersman /dev/pts /dev/shm; mount -t tmpfs labs /var/lib/steersman; mount -t devpts pts /dev/pts
-    run_tests tests/e2e/test_guest_wireguard.py ;;
+    run_tests tests/e2e/network/test_guest_wireguard.py ;;
   power)
     modprobe -a virtio_blk ext4 xfs
     timeout 900 .venv/bin/python -m tests.vm.powercut ;;

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.teams.team import Team
-from tests.e2e.volumefaults import claim, user
+from tests.e2e.volumes.volumefaults import claim, user
 
 TRASH = "/apis/storage.steersman.io/v1/trashedvolumes"
 

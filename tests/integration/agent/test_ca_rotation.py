@@ -1,4 +1,4 @@
-"""An agent follows the steps of a CA rotation. `tests/e2e/test_ca_rotation.py` rotates the CA of a whole lab."""
+"""An agent follows the steps of a CA rotation. `tests/e2e/cluster/test_ca_rotation.py` rotates the CA of a whole lab."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`steer migrate` between two real members without nodes. tests/e2e/test_migration.py covers Kubernetes and volumes."""
+"""`steer migrate` between two real members without nodes. tests/e2e/backups/test_migration.py covers Kubernetes and volumes."""
 
 from __future__ import annotations
 

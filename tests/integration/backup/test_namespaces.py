@@ -1,6 +1,6 @@
 """After a namespace is restored, the tools that managed it carry on, and a copy cannot act on the original.
 
-The member is real, and has no agents. tests/e2e/test_backup_faults.py covers volumes and Compose.
+The member is real, and has no agents. tests/e2e/backups/test_backup_faults.py covers volumes and Compose.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A real member runs a backup schedule with restic. Volumes, several members, S3 and SFTP: tests/e2e/test_backup_schedule.py."""
+"""A real member runs a backup schedule with restic.
+
+Volumes, several members, S3 and SFTP: tests/e2e/backups/test_backup_schedule.py.
+"""
 
 from __future__ import annotations
 

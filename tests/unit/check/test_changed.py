@@ -16,7 +16,7 @@ FILES = {
     "tests/integration/processes.py": "from tests.support.objects import pod\n",
     "tests/integration/rest/conftest.py": "from tests.integration.processes import start\n",
     "tests/integration/net/test_program.py": 'ARGV = ["-m", "tests.support.program"]\n',
-    "tests/e2e/test_manual.py": "",
+    "tests/e2e/clients/test_manual.py": "",
     "tests/e2e/test_samples.py": 'SAMPLES = HERE / "samples"\n',
 }
 
@@ -32,7 +32,7 @@ FILES = {
         ("tests/support/program.py", {"integration/net/test_program.py"}),
         ("tests/integration/rest/conftest.py", {"integration/rest"}),
         ("tests/e2e/samples/new/a.yaml", {"e2e/test_samples.py"}),
-        ("docs/guides/runs.md", {"e2e/test_manual.py::test_the_commands_of_a_page_work[docs/guides/runs.md]"}),
+        ("docs/guides/runs.md", {"e2e/clients/test_manual.py::test_the_commands_of_a_page_work[docs/guides/runs.md]"}),
         ("docs/guides/shows.md", set()),
         ("pyproject.toml", {"unit", "sim", "integration", "e2e"}),
     ],

@@ -20,8 +20,20 @@ class Item:
 
 def test_modules_stay_together_and_scenarios_are_spread(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(groups, "SHARES", 2)
-    files = ["unit/test_a", "e2e/test_scale", *["e2e/test_a"] * 3, "e2e/test_b", "e2e/test_c", "e2e/test_history"]
-    files += ["e2e/test_main_job", "e2e/test_faults", *["kubectl/test_a"] * 2, "provisioning/test_site"]
+    files = [
+        "unit/test_a",
+        "e2e/cluster/test_scale",
+        *["e2e/test_a"] * 3,
+        "e2e/test_b",
+        "e2e/test_c",
+        "e2e/insight/test_history",
+    ]
+    files += [
+        "e2e/workloads/test_main_job",
+        "e2e/cluster/test_faults",
+        *["kubectl/test_a"] * 2,
+        "provisioning/test_site",
+    ]
     items = [Item(file) for file in files]
     groups.arrange(items)
     assert [(group, [item.path.stem for item in some]) for group, some in groupby(items, lambda item: item.group)] == [
@@ -46,5 +58,5 @@ def test_integration_tests_that_share_servers_stay_together() -> None:
 
 def test_every_module_that_is_named_exists() -> None:
     named = {*groups.THREE_MEMBERS, *groups.MONITORED, *groups.LONG, *groups.SHORT}
-    assert named <= {path.stem for path in (groups.TESTS / "e2e").glob("test_*.py")}
+    assert named <= {path.stem for path in (groups.TESTS / "e2e").rglob("test_*.py")}
     assert all((groups.TESTS / "integration" / name).is_dir() for name in (*groups.LONG_FOLDERS, *groups.SHARING))

@@ -186,7 +186,11 @@ def test_a_slow_test_runs_only_if_its_file_is_named(target: str, closing: str, c
 
 @pytest.mark.parametrize(
     ("target", "skip_slow", "flag"),
-    [("tests/e2e", True, "--check"), ("tests/e2e", False, "--dev"), ("tests/e2e/test_compose.py", True, "--dev")],
+    [
+        ("tests/e2e", True, "--check"),
+        ("tests/e2e", False, "--dev"),
+        ("tests/e2e/compose/test_compose.py", True, "--dev"),
+    ],
 )
 def test_the_tools_of_slow_tests_are_installed_only_if_they_may_run(target: str, skip_slow: bool, flag: str) -> None:
     (step,) = default_steps({"e2e": [target]}, skip_slow=skip_slow, set_up=True)

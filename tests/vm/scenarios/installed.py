@@ -36,22 +36,22 @@ def install(guest: Guest) -> None:
 
 def pods(guest: Guest) -> None:
     """Containers get their files, limits, mounts and restarts."""
-    _pytest(guest, "containers")
+    _pytest(guest, "workloads/test_containers")
 
 
 def network(guest: Guest) -> None:
     """Pods, Services and names are reachable."""
-    _pytest(guest, "network")
+    _pytest(guest, "network/test_network")
 
 
 def security(guest: Guest) -> None:
     """AppArmor, seccomp and the units' restrictions apply, and the servers work under them."""
-    _pytest(guest, "installed", "confinement")
+    _pytest(guest, "hosts/test_installed", "cluster/test_confinement")
 
 
 def volumes(guest: Guest) -> None:
     """Volumes keep their data when the agent is killed or a disk is full."""
-    _pytest(guest, "volumes")
+    _pytest(guest, "volumes/test_volumes")
 
 
 def doctor(guest: Guest) -> None:
@@ -60,7 +60,7 @@ def doctor(guest: Guest) -> None:
 
 
 def _pytest(guest: Guest, *modules: str) -> None:
-    files = [f"tests/e2e/test_{module}.py" for module in modules]
+    files = [f"tests/e2e/{module}.py" for module in modules]
     command = [sys.executable, "-m", "pytest", "-v", "-k", f"not ({' or '.join(LEFT_OUT)})", *files]
     subprocess.run(guest.world.command(command, env={GUEST: str(guest.directory), GAUGE: "5"}), check=True)
 

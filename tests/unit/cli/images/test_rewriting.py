@@ -1,4 +1,4 @@
-"""Dockerfiles for builders that lack a feature. tests/e2e/test_images.py builds the result."""
+"""Dockerfiles for builders that lack a feature. tests/e2e/images/test_images.py builds the result."""
 
 import hashlib
 import io

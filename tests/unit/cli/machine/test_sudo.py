@@ -1,4 +1,4 @@
-"""When `steer` uses sudo, and what it says if it cannot. `tests/e2e/test_sudo.py` runs the real sudo."""
+"""When `steer` uses sudo, and what it says if it cannot. `tests/e2e/hosts/test_sudo.py` runs the real sudo."""
 
 from __future__ import annotations
 

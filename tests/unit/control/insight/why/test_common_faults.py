@@ -1,4 +1,4 @@
-"""The most-asked faults get a plain cause and a fix, and are in the list. tests/e2e/test_why_faults.py has real pods."""
+"""The most-asked faults get a plain cause and a fix, and are in the list. tests/e2e/insight/test_why_faults.py has real pods."""
 
 import pytest
 

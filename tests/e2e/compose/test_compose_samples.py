@@ -13,7 +13,7 @@ from steersman_cli.compose.convert import convert
 from steersman_cli.compose.project import load
 from tests.e2e.raised import Lab
 
-SAMPLES = Path(__file__).parent / "compose"
+SAMPLES = Path(__file__).parent / "samples"
 # Name of the file: the service that is asked, and its answer.
 ANSWERS = {
     "voting": ("worker", "worker(queue(1) db())"),

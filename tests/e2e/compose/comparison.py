@@ -1,9 +1,9 @@
 """Runs shell scripts against Docker Compose on a real Docker Engine and against `steer compose`, and compares the output.
 
-    python -m tests.e2e.composecomparison [CASE...]
+    python -m tests.e2e.compose.comparison [CASE...]
 
-A case is a script in `compose/docker`. It writes a Compose file, runs commands, and prints what it observes. Nothing
-states the expected result: that is what Docker prints. `compose/docker/prelude.bash` has the functions that cases use.
+A case is a script in `samples/docker`. It writes a Compose file, runs commands, and prints what it observes. Nothing
+states the expected result: that is what Docker prints. `samples/docker/prelude.bash` has the functions that cases use.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from tests.support.copies import quick_steer
 from tests.support.patience import PATIENCE_S
 from tests.support.ports import free_ports
 
-CASES = Path(__file__).parent / "compose" / "docker"
+CASES = Path(__file__).parent / "samples" / "docker"
 DOCKER_COMPOSE = Path(sys.executable).with_name("docker-compose")
 END = "end of the case\n"
 WWW_DATA = 33

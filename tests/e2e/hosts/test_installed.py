@@ -12,7 +12,7 @@ import pytest
 from node.runtime.oci.apparmor import DEFAULT_PROFILE
 from steersman.types import Pod
 from tests.e2e.raised import GUEST, Lab, eventually, pod, service
-from tests.e2e.volumefaults import claim, user
+from tests.e2e.volumes.volumefaults import claim, user
 from tests.vm.guest import ADDRESS, HOSTNAME
 
 pytestmark = pytest.mark.skipif(GUEST not in os.environ, reason="needs the reference host: ./check host")

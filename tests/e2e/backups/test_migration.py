@@ -2,7 +2,7 @@
 
 The tests start their own Kubernetes. To migrate from another cluster, such as a k3s that you can throw away:
 
-    python -m tests.e2e.test_migration images.tar        # then import the archive into that cluster's containerd
+    python -m tests.e2e.backups.test_migration images.tar        # then import the archive into that cluster's containerd
     ./check migration KUBECONFIG                         # or set STEERSMAN_SOURCE_KUBECONFIG
 
 That cluster's volumes are left in `DIRECTORY` on its node.
@@ -30,9 +30,9 @@ from steersman_cli.images.archives import ArchiveWriter
 from steersman_cli.migration.reader import DEFAULT_IMAGE as TOOLS
 from steersman_cli.migration.reader import READER_LABEL
 from steersman_common.images.reference import parse
-from tests.e2e import realkubernetes
 from tests.e2e.advice import follow
-from tests.e2e.backup import IMAGE, PSQL, postgres_image
+from tests.e2e.backups import realkubernetes
+from tests.e2e.backups.backup import IMAGE, PSQL, postgres_image
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.interruptions import Fault, Point, Result, Scenario, interrupt_each_step, run

@@ -13,7 +13,7 @@ from steersman.types import Node, Service
 from steersman_common.network import mesh
 from steersman_common.network.ipfamilies import host_port
 from tests.e2e import labs
-from tests.e2e.mesh import check_mesh
+from tests.e2e.network.mesh import check_mesh
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 pytestmark = pytest.mark.suite("ipv6")

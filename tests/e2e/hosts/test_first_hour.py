@@ -19,8 +19,8 @@ from lab import cgroups, cluster, hosts
 from lab.images import File, build, busybox_files
 from lab.topology import MACHINE_NAME, UPLINK_NETWORK, Topology
 from steersman.document import Document
+from tests.e2e.hosts.workstation import LOGIN_FILES, UID, USER, Workstation, workstation
 from tests.e2e.raised import STEER, eventually, pod
-from tests.e2e.workstation import LOGIN_FILES, UID, USER, Workstation, workstation
 from tests.support.patience import PATIENCE_S
 from tests.world import BUSYBOX_MARK, NGINX_PAGE, names
 

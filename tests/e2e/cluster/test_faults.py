@@ -20,8 +20,8 @@ from lab import faults, hosts
 from steersman import ApiError, Client
 from steersman.types import Node, Pod
 from steersman_common.volumes.trash import TRASHED, TrashedVolume
+from tests.e2e.cluster.outages import Outages
 from tests.e2e.labs import assert_nothing_left, raised
-from tests.e2e.outages import Outages
 from tests.e2e.raised import STEER, Lab, deployment, eventually, pod, service, uptime, visitor
 from tests.support.patience import PATIENCE_S
 

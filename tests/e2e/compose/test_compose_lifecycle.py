@@ -1,6 +1,6 @@
 """Compose keeps what Docker keeps: the data in an image's VOLUME, and the state of a service that has finished.
 
-The cases `image-volumes*` in `compose/docker` compare the volumes with Docker. These tests need a cluster's own events.
+The cases `image-volumes*` in `samples/docker` compare the volumes with Docker. These tests need a cluster's own events.
 """
 
 import json
@@ -14,7 +14,7 @@ from steersman import config
 from steersman_cli.compose import project as projects
 from steersman_cli.compose.builds import digests
 from steersman_cli.compose.convert import convert
-from tests.e2e import composecomparison
+from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
 pytestmark = pytest.mark.slow
@@ -51,7 +51,7 @@ class Project:
 
 @pytest.fixture
 def project(lab: Lab, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Project]:
-    composecomparison.write_images(tmp_path / "images.tar")
+    comparison.write_images(tmp_path / "images.tar")
     lab.steer("image", "load", str(tmp_path / "images.tar"))
     project = Project(lab, tmp_path, request.node.name[5:35].replace("_", "-").strip("-"))
     yield project

@@ -18,7 +18,7 @@ from lab.restrictions import BACKUP_DIRECTORY
 from net.kernel import netns
 from steersman.clock import SystemClock, parse_time
 from steersman.document import Document
-from tests.e2e.backup import s3, sftp
+from tests.e2e.backups.backup import s3, sftp
 from tests.e2e.raised import Lab, eventually, own_topology
 from tests.e2e.sampledata import HOOK, database
 

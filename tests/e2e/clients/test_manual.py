@@ -22,9 +22,9 @@ import pytest
 from lab.topology import Topology
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE
 from monitoring.targets import POOLS
+from tests.e2e.hosts.workstation import UID, USER, Workstation, workstation
 from tests.e2e.monitored.programs import stand_in
 from tests.e2e.raised import ROOT, STEER
-from tests.e2e.workstation import UID, USER, Workstation, workstation
 from tests.support import copies
 from tests.support.manual import PAGES, Block, blocks
 from tests.support.patience import PATIENCE_S, wait_until

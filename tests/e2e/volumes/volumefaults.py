@@ -1,6 +1,6 @@
 """Volumes with real data while what serves them fails, on a lab of its own.
 
-    python -m tests.e2e.volumefaults ["a node is drained"]…
+    python -m tests.e2e.volumes.volumefaults ["a node is drained"]…
 
 A writer counts, and says a number when it is on the disk of its claim; a bystander on the same node does the same.
 Then, one after the other:

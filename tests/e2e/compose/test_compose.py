@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e import composecomparison
+from tests.e2e.compose import comparison
 from tests.e2e.raised import Lab, eventually
 
 FILE = ("compose", "-f", "examples/compose/compose.yaml", "-p", "visits")
@@ -62,6 +62,6 @@ def test_a_container_that_writes_to_a_bind_mount_stops_before_its_successor_star
 @pytest.mark.slow
 def test_a_file_behaves_as_on_a_real_docker_engine(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> None:
     directory = tmp_path_factory.mktemp("d")  # short, because it holds a socket
-    with composecomparison.sides(lab, directory) as both:
-        difference = composecomparison.difference("everyday", both, directory)
+    with comparison.sides(lab, directory) as both:
+        difference = comparison.difference("everyday", both, directory)
     assert not difference, difference

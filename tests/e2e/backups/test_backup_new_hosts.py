@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e import backupcases
-from tests.e2e.backup import NAMESPACE, backup, check_rows, fill_and_back_up, s3, say, sftp
+from tests.e2e.backups import backupcases
+from tests.e2e.backups.backup import NAMESPACE, backup, check_rows, fill_and_back_up, s3, say, sftp
 from tests.e2e.raised import Lab, own_topology
 
 pytestmark = [pytest.mark.suite("backup"), pytest.mark.needs("minio", "sshd", "postgresql"), pytest.mark.timeout(3600)]

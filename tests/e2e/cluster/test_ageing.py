@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.ageing import probe
-from tests.e2e.ageing.events import KINDS, Events, faketime
+from tests.e2e.cluster.ageing import probe
+from tests.e2e.cluster.ageing.events import KINDS, Events, faketime
 from tests.e2e.labs import raised
 from tests.e2e.raised import ROOT
 from tests.support.patience import PATIENCE_S

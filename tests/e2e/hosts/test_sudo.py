@@ -16,8 +16,8 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
+from tests.e2e.hosts.workstation import UID, USER, Workstation, workstation
 from tests.e2e.raised import STEER
-from tests.e2e.workstation import UID, USER, Workstation, workstation
 from tests.support.patience import PATIENCE_S
 
 PASSWORD = "correct-horse"

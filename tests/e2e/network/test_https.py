@@ -11,8 +11,8 @@ import pytest
 
 from lab import cluster, faults
 from lab.topology import Topology
+from tests.e2e.hosts.workstation import workstation
 from tests.e2e.raised import STEER, eventually
-from tests.e2e.workstation import workstation
 from tests.support.ports import free_ports
 from tests.world import NGINX_PAGE, names
 from tests.world.pebble import pebble

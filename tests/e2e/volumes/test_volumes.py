@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.e2e.raised import Lab
-from tests.e2e.volumefaults import VolumeFaults
+from tests.e2e.volumes.volumefaults import VolumeFaults
 
 
 @pytest.mark.slow

@@ -1,6 +1,6 @@
 """Applications while what looks after them fails: clients of a Service on every node, and a count of their requests.
 
-    python -m tests.e2e.outages --control 1 --minutes 10
+    python -m tests.e2e.cluster.outages --control 1 --minutes 10
 
 A lab of its own, whose nodes each have a visitor that asks a Service by its DNS name, some twenty times a second. One
 fault after the other:
