@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
@@ -13,6 +12,7 @@ from typing import Any, Final
 from steersman import config
 from steersman import kubeconfig as kubeconfigs
 from steersman._testing import installing
+from steersman._testing.environment import environment
 from steersman._testing.process import ClusterProcess
 from steersman._testing.protocol import KUBECONFIG, Settings
 from steersman._testing.rest import RestClient
@@ -70,14 +70,8 @@ class Cluster(Steering):
 
     @property
     def env(self) -> dict[str, str]:
-        """The environment for a subprocess, in which kubectl, Helm, `steer` and client libraries use this cluster."""
-        overriding = ("HELM_KUBE", "HELM_NAMESPACE", "KUBERNETES_SERVICE_", "KUBERNETES_MASTER")
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(overriding)}
-        return inherited | {
-            "KUBECONFIG": str(self.kubeconfig),
-            "STEERSMAN_CONFIG": str(self.kubeconfig),
-            "KUBECACHEDIR": str(self.kubeconfig.parent / "cache"),
-        }
+        """The environment for a subprocess, in which kubectl, Helm, Ansible, Terraform and others use this cluster."""
+        return environment(self.kubeconfig)
 
     @contextmanager
     def namespace(self) -> Iterator[str]:

@@ -82,8 +82,10 @@ def _serve(cluster: Cluster, parent: int) -> int:
 
 def _run(cluster: Cluster, command: tuple[str, ...], parent: int) -> int:
     """Run a command, and keep the cluster until it has ended, so that it can clean up after a signal."""
+    from steersman._testing.environment import environment  # noqa: PLC0415 - `steer --help` does not need it
+
     try:
-        process = subprocess.Popen(command, env=cluster.env)
+        process = subprocess.Popen(command, env=environment(cluster.kubeconfig, keep_empty=False))
     except OSError as error:
         raise click.ClickException(f"cannot run {command[0]}: {error.strerror}") from None
 
