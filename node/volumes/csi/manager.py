@@ -2,6 +2,9 @@
 
 An attached volume is mounted only after the node's status lists it as in use, which keeps the control plane from
 detaching it. `control.controllers.storage.attaching` describes the protocol.
+
+Every new agent waits for its own acknowledgement. While the node was off, its volumes may have been detached by force
+and attached elsewhere, which its cached VolumeAttachments do not show.
 """
 
 from __future__ import annotations
@@ -87,8 +90,8 @@ class CSIManager:
         self._drivers = Drivers()
         self._records = Records(data_dir / "csi", boot)
         self.registration = Registration(self._drivers, self._drivers_changed, in_thread)
-        self._acknowledged = self._records.announced()  # an agent without a session must be able to mount these
-        self._reported = set(self._acknowledged)  # the volumes in the newest status
+        self._acknowledged: set[str] = set()
+        self._reported: set[str] = set()  # the volumes in the newest status
         self._status_changed = threading.Condition()
         self._loop: asyncio.AbstractEventLoop | None = None
         self.on_drivers_changed: Callable[[], None] = lambda: None

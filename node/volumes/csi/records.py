@@ -98,10 +98,6 @@ class Records:
         """Return the volumes that no pod uses any more."""
         return [VolumeKey(record.driver, record.handle) for record in self._all() if not record.targets]
 
-    def announced(self) -> set[str]:
-        """Return the names in `in_use` that the control plane must know already, because their mounting has begun."""
-        return {record.in_use for record in self._all() if record.attached and record.may_be_mounted}
-
     def in_use(self) -> list[str]:
         """Return the names for the node's `status.volumesInUse`. These volumes must not be detached."""
         return sorted(record.in_use for record in self._all() if record.attached)

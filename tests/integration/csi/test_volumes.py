@@ -21,6 +21,7 @@ from node.plugins.watcher import PluginWatcher
 from node.podspec.surroundings import Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
+from node.volumes.csi.manager import CSIManager
 from node.volumes.csi.plugin import CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
@@ -460,6 +461,30 @@ def test_a_volume_waits_until_it_is_attached_and_its_driver_hears_what_came_of_t
     assert one.records.in_use() == [f"kubernetes.io/csi/{NAME}^handle-data"]
     one.tear_down(pod.uid)
     assert one.records.in_use() == []
+
+
+def test_a_volume_that_was_detached_by_force_is_not_mounted_after_a_boot(node: Any, monkeypatch: Any) -> None:
+    one, pod = node(), user("pod")
+    one.claim()
+    one.set_driver(attachRequired=True)
+    name = attachment_name(NAME, "handle-data", "node-1")
+    attachments = {name: VolumeAttachment.from_dict({"metadata": {"name": name}, "status": {"attached": True}})}
+    one.around = replace(one.around, attachments=attachments)
+    one.volumes.set_up(pod, one.around)
+    for point in mounts.mounts_below(one.root):
+        mounts.unmount(point)
+    (one.root / "csi").symlink_to("records")
+    monkeypatch.setattr("node.volumes.csi.manager.CONTROL_PLANE_TIMEOUT_S", 0.0)
+    one.agent = CSIManager("node-1", one.root, one.root, "two", Mock(), Mock(), {}, Mock(), Mock(), in_thread, Mock())
+    one.restart(boot="two")
+
+    with pytest.raises(VolumeWaits, match="waiting for the control plane"):
+        one.volumes.set_up(pod, one.around)  # with the cached attachment
+    attachments.clear()
+    one.agent.status_stored(msgspec.json.encode({"volumesInUse": one.agent.in_use()}))
+    with pytest.raises(VolumeWaits, match="is not attached"):
+        one.volumes.set_up(pod, one.around)
+    assert not mounts.mounts_below(one.root)
 
 
 def test_a_volume_grows_under_its_pod_and_says_how_full_it_is(node: Any) -> None:

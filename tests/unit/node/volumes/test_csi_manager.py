@@ -56,17 +56,16 @@ def restarted(tmp_path: Path, record: VolumeRecord, monkeypatch: pytest.MonkeyPa
     return CSIManager("n", tmp_path, tmp_path, "boot", Mock(), Mock(), {}, Mock(), Mock(), in_thread, asyncio.sleep)
 
 
-def test_a_restarted_agent_mounts_a_staged_volume_without_the_control_plane(tmp_path: Path, monkeypatch) -> None:
-    record = VolumeRecord("disks", "7", "boot", attached=True, staged="done", targets={"pod": Target("/target")})
+@pytest.mark.parametrize("staged", ["", "begun", "done"])
+def test_a_new_agent_mounts_an_attached_volume_only_after_an_acknowledgement(tmp_path, monkeypatch, staged) -> None:
+    """While the node was off, the volume may have been detached by force, and attached to another node."""
+    record = VolumeRecord("disks", "7", "boot", attached=True, staged=staged, targets={"pod": Target("/target")})
     manager = restarted(tmp_path, record, monkeypatch)
-    manager.announce(record.in_use)
-    assert manager.in_use() == [record.in_use]
-
-
-def test_a_restarted_agent_does_not_assume_that_its_announcement_arrived(tmp_path: Path, monkeypatch) -> None:
-    record = VolumeRecord("disks", "7", "boot", attached=True, targets={"pod": Target("/target")})
+    status = msgspec.json.encode({"volumesInUse": manager.in_use()})
     with pytest.raises(NotReadyYetError):
-        restarted(tmp_path, record, monkeypatch).announce(record.in_use)
+        manager.announce(record.in_use)
+    manager.status_stored(status)
+    manager.announce(record.in_use)
 
 
 def test_an_acknowledgement_does_not_count_after_a_newer_status_without_the_volume(tmp_path: Path, monkeypatch) -> None:
