@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bz2
 import gzip
+import io
 import lzma
 import os
 import tempfile
@@ -23,6 +24,8 @@ _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
     b"\xfd7zXZ": lzma.open,
     b"\x28\xb5\x2f\xfd": zstandard.open,
 }
+_MAGIC_BYTES: Final = 6
+_ERRORS: Final = (EOFError, zlib.error, lzma.LZMAError, zstandard.ZstdError)
 
 
 @contextmanager
@@ -32,10 +35,9 @@ def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
     `allowed` overrides the 1 GiB to which any file may expand. Raises ValueError if the file is corrupt or expands too
     much.
     """
-    start = file.read(6)
+    opener = _opener(file.read(_MAGIC_BYTES))
     size = file.seek(0, os.SEEK_END)
     file.seek(0)
-    opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), None)
     if opener is None:
         yield file
         return
@@ -43,7 +45,26 @@ def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
         try:
             with opener(file) as stream:
                 expansion.copy_expanded(stream, plain, size, allowed)
-        except (OSError, EOFError, zlib.error, lzma.LZMAError, zstandard.ZstdError) as error:
-            raise ValueError(f"it cannot be decompressed and may be truncated: {error}") from None
+        except (OSError, *_ERRORS) as error:
+            raise _corrupt(error) from None
         plain.seek(0)
         yield plain
+
+
+@contextmanager
+def decompressing(stream: io.BufferedReader) -> Iterator[IO[bytes]]:
+    """Yield the decompressed contents of a stream, without a temporary file. Raises OSError, ValueError."""
+    opener = _opener(stream.peek(_MAGIC_BYTES))
+    try:
+        with opener(stream) if opener else stream as plain:
+            yield plain
+    except _ERRORS as error:
+        raise _corrupt(error) from None
+
+
+def _opener(start: bytes) -> Callable[[Any], Any] | None:
+    return next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), None)
+
+
+def _corrupt(error: Exception) -> ValueError:
+    return ValueError(f"it cannot be decompressed and may be truncated: {error}")

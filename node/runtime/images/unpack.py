@@ -181,8 +181,7 @@ class _Pull:
         diff_ids = config["rootfs"].get("diff_ids") or []
         if len(layers) != len(diff_ids):
             raise RegistryError(f"the image has {len(layers)} layers, but its configuration lists {len(diff_ids)}")
-        volumes = (config.get("config") or {}).get("Volumes") or ()
-        await self._while_space_lasts(asyncio.create_task(self._fetch_and_unpack(layers, diff_ids, volumes)))
+        await self._while_space_lasts(asyncio.create_task(self._fetch_and_unpack(layers, diff_ids)))
         if diff_ids:
             await self._label(config_digest, {f"{GC_SNAPSHOT}.{self._client.snapshotter}": chain_ids(diff_ids)[-1]})
         parts = {f"{GC_CONTENT}.config": config_digest}
@@ -214,9 +213,7 @@ class _Pull:
             )
         return config
 
-    async def _fetch_and_unpack(
-        self, descriptors: Sequence[Mapping[str, Any]], diff_ids: Sequence[str], volumes: Collection[str]
-    ) -> None:
+    async def _fetch_and_unpack(self, descriptors: Sequence[Mapping[str, Any]], diff_ids: Sequence[str]) -> None:
         """Unpack each layer as soon as it has arrived, while later ones are still being fetched."""
         chain = chain_ids(diff_ids)
         layers = [_Layer(*fields) for fields in zip(descriptors, diff_ids, chain, ["", *chain], strict=False)]
@@ -225,7 +222,7 @@ class _Pull:
             for fetch, layer in zip(fetches, layers, strict=True):
                 unpacked = await fetch
                 if await self._must_unpack(layer.chain_id):
-                    await self._unpack(layer, unpacked, volumes)
+                    await self._unpack(layer, unpacked)
         finally:
             await cancel_all(*fetches)
             await asyncio.shield(self._temporary_snapshots.aclose())
@@ -340,7 +337,7 @@ class _Pull:
         request = snapshots_pb2.PrepareSnapshotRequest(snapshotter=self._client.snapshotter, key=key, parent=parent)
         return list((await self._client.snapshots.Prepare(request, metadata=self._metadata, timeout=30)).mounts)
 
-    async def _unpack(self, layer: _Layer, unpacked: Path | None, volumes: Collection[str]) -> None:
+    async def _unpack(self, layer: _Layer, unpacked: Path | None) -> None:
         """Create a layer's snapshot, if possible from the files in `unpacked`."""
         snapshotter = self._client.snapshotter
         key = f"unpack-{self._entropy.token(8)}-{layer.chain_id}"
@@ -348,8 +345,7 @@ class _Pull:
         try:
             if unpacked is None or not await asyncio.to_thread(rebase.move, unpacked, mounts[0]):
                 await self._apply(layer, mounts)
-            if volumes:
-                await capabilities.restore(self._client, layer.descriptor["digest"], mounts[0], volumes)
+            await capabilities.restore(self._client, layer.descriptor["digest"], mounts[0])
             commit = self._client.snapshots.Commit(
                 snapshots_pb2.CommitSnapshotRequest(
                     snapshotter=snapshotter, name=layer.chain_id, key=key, labels=self._reuse.labels

@@ -50,7 +50,7 @@ def image_with(*roots, volumes):
                     else:
                         setattr(entry, field, value)
                 entry.linkname = f"{root}/{entry.linkname}" if entry.islnk() else entry.linkname
-                if entry.islnk() and f"/{root}" in volumes:  # as GNU tar writes links
+                if entry.islnk():  # as GNU tar writes links
                     entry.pax_headers = {}
                 entry.size = 4 if entry.isreg() else 0
                 archive.addfile(entry, io.BytesIO(b"data"))
@@ -95,6 +95,13 @@ async def test_files_arrive_in_a_volume_exactly_as_they_are(bench, registry, use
     }
     assert "security.capability" in os.listxattr(root / "data/server")
     assert (root / "data/server").samefile(root / "data/shared/again")
+
+
+async def test_a_hard_linked_program_keeps_its_capabilities(bench, registry):
+    images.push(image_with("linked", volumes=()), registry, "library/linked", "1")
+    container = await bench.run("sleep", "1000", image=await bench.image("linked:1"))
+    program = f"/proc/{container.pid}/root/linked/shared/again"
+    assert os.getxattr(program, "security.capability") == NET_BIND_SERVICE
 
 
 async def test_an_empty_volume_is_filled_once(bench, registry, tmp_path):
