@@ -16,7 +16,7 @@ from pathlib import Path
 from node.host import mounts as kernel
 
 
-def bind_mount(top: Path, parts: Iterable[str], place: Path) -> Path:
+def bind_mount(top: Path, parts: Iterable[str], place: Path, flags: int = 0) -> Path:
     """Bind-mount a subPath of `top` at `place`, replacing the mount of an earlier attempt. Raises OSError."""
     kernel.unmount(place)
     if place.is_dir():
@@ -26,10 +26,27 @@ def bind_mount(top: Path, parts: Iterable[str], place: Path) -> Path:
     handle = opened(top, parts)
     try:
         place.mkdir() if stat.S_ISDIR(os.fstat(handle).st_mode) else place.touch()
-        kernel.mount(f"/proc/self/fd/{handle}", place, flags=kernel.MS_BIND)
+        kernel.mount(f"/proc/self/fd/{handle}", place, flags=kernel.MS_BIND | flags)
     finally:
         os.close(handle)
     return place
+
+
+def bind_host_path(top: Path, parts: Iterable[str], place: Path) -> Path:
+    """Like `bind_mount`, but with the host's mounts below the subPath. Raises OSError."""
+    isolate(place)
+    bind_mount(top, parts, place, kernel.MS_REC)
+    isolate(place)
+    return place
+
+
+def isolate(place: Path) -> None:
+    """Make the mounts at `place` follow the host's in one direction only. Raises OSError.
+
+    Otherwise, unmounting `place` would also unmount the host's own mounts below the subPath.
+    """
+    if kernel.is_mount(place):
+        kernel.mount("none", place, flags=kernel.MS_SLAVE | kernel.MS_REC)
 
 
 def opened(top: Path, parts: Iterable[str]) -> int:

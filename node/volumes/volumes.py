@@ -2,8 +2,8 @@
 
 Except for hostPath and plug-in volumes (`served`), every volume is below its pod's directory, so cleanup after a crash
 only has to unmount and delete that directory. Secrets are on a tmpfs and never reach the disk. Persistent data is never
-mounted below a directory that is deleted recursively: the subPaths of claims are mounted in a separate tree, from which
-only empty directories are removed.
+mounted below a directory that is deleted recursively: the subPaths of claims and hostPaths are mounted in a separate
+tree, from which only empty directories are removed.
 
 Everything here blocks on disks, and a hostPath may hang forever, so call it in a thread (`node.host.isolation`).
 """
@@ -27,7 +27,7 @@ from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
-from node.volumes.subpath import bind_mount, opened
+from node.volumes.subpath import bind_host_path, bind_mount, isolate, opened
 from steersman.types.core import Container, Pod, Volume
 from steersman_common.kubelet.payload import group_of, payload
 from steersman_common.kubelet.security import MAX_ID, numeric_id
@@ -37,7 +37,8 @@ from steersman_common.kubelet.volumemounts import ResolvedMount, setup_failure
 VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes and its subPath mounts
 IN_MEMORY = "_memory"  # in PARTS: a tmpfs for the subPaths of volumes that must not reach the disk
 # Beside the pods' directories:
-CLAIM_PARTS = "claimparts"  # subPath mounts of claims
+CLAIM_PARTS = "claimparts"  # subPath mounts of claims and hostPaths
+OF_HOST = "_host-"  # in CLAIM_PARTS: the prefix of a hostPath's subPath
 PROVISIONED_RECORDS = "claimvolumes"  # notes of provisioned volumes (`provisioned`)
 POD_MOUNTS = "podmounts"  # plug-ins' per-pod mounts
 
@@ -169,7 +170,7 @@ class Volumes:
             if self._is_block(pod, volume):
                 raise VolumeError(volume.name, claims.mode_mismatch(volume.name, is_block=True))
             if mount.sub_path:
-                source = self._prepare_sub_path(pod, volume, mount.sub_path, mount.id)
+                source = self._prepare_sub_path(pod, mount)
             mounts.append(
                 Mount(
                     str(source),
@@ -240,11 +241,11 @@ class Volumes:
         """Return a plug-in volume's usage, or None if it is not set up or cannot be measured. Raises OSError."""
         return self._served.measure(pod.uid, volume.name)
 
-    def _prepare_sub_path(self, pod: Pod, volume: Volume, relative: str, name: str) -> Path:
-        """Return the host path for a subPath, creating it if necessary.
-
-        `name` identifies the mount. Raises VolumeError.
-        """
+    def _prepare_sub_path(self, pod: Pod, mount: ResolvedMount) -> Path:
+        """Return the host path for a subPath, creating it if necessary. Raises VolumeError."""
+        volume = mount.volume
+        relative = mount.sub_path
+        name = mount.id
         top = self.path(pod, volume).resolve()
         path = (top / relative).resolve()
         if not path.is_relative_to(top):
@@ -256,6 +257,8 @@ class Volumes:
                 return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
             if volume.empty_dir is not None:
                 return bind_mount(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
+            if volume.host_path is not None and self._can_pin(path, mount):
+                return bind_host_path(top, path.relative_to(top).parts, self._parts / pod.uid / f"{OF_HOST}{name}")
             if _has_payload(volume) and path != top and not relative.startswith(".."):
                 return self._copy_sub_path(pod, top, relative, name)
             if not path.exists():
@@ -265,6 +268,14 @@ class Volumes:
                 volume.name, f"subPath {relative!r} of volume {volume.name!r} cannot be mounted: {error}"
             ) from error
         return path
+
+    def _can_pin(self, path: Path, mount: ResolvedMount) -> bool:
+        """Whether the subPath of a hostPath gets a bind mount.
+
+        That mount cannot pass a privileged container's mounts to the host. And the mount of a directory above the
+        agent's own would copy all earlier ones. Whoever can replace such a directory controls the node anyway.
+        """
+        return mount.propagation != "Bidirectional" and not self._parts.resolve().is_relative_to(path)
 
     def _copy_sub_path(self, pod: Pod, top: Path, relative: str, name: str) -> Path:
         """Give a container its own copy of a part of a volume, because an update deletes the volume's files."""
@@ -286,6 +297,8 @@ class Volumes:
     def tear_down(self, uid: str) -> None:
         """Unmount a pod's volumes and delete the ephemeral ones. Raises ConfigError or OSError if a mount remains."""
         self._pod_locks.pop(uid, None)
+        for place in (self._parts / uid).glob(f"{OF_HOST}*"):
+            isolate(place)  # an agent may have been killed just after it mounted
         kernel.remove_mount_points(self._parts / uid)
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)
