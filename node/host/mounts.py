@@ -110,13 +110,23 @@ def remove_mount_points(directory: Path) -> None:
 def share(directory: Path) -> None:
     """Propagate mounts below a directory to and from containers that mount it as Bidirectional. Raises OSError."""
     directory = directory.resolve()
-    covering = [fields for fields in table() if directory.is_relative_to(unescaped(fields[4]))]
-    innermost = max(reversed(covering), key=lambda fields: len(fields[4]))  # if mounts are stacked, the last is on top
+    innermost = _innermost(directory)
     if any(field.startswith("shared:") for field in innermost[6 : innermost.index("-")]):
         return
     if unescaped(innermost[4]) != str(directory):
         mount(str(directory), directory, flags=MS_BIND | MS_REC)
     mount("none", directory, flags=MS_SHARED)
+
+
+def type_at(directory: Path) -> str:
+    """Return the type of the file system that has a directory, such as "ext4"."""
+    fields = _innermost(directory.resolve())
+    return fields[fields.index("-") + 1]
+
+
+def _innermost(directory: Path) -> list[str]:
+    covering = [fields for fields in table() if directory.is_relative_to(unescaped(fields[4]))]
+    return max(reversed(covering), key=lambda fields: len(fields[4]))  # if mounts are stacked, the last is on top
 
 
 def table() -> list[list[str]]:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import logging
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node.volumes import disks, erasure, lineage, provisioned
+from node.volumes import devicegrowth, disks, erasure, lineage, provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.local import is_local
+
+log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
@@ -58,6 +61,10 @@ class LocalPlugin(VolumePlugin):
             path = self._mounts.mount(
                 use, erasure.file_system_of(path, use.source.get("fsType") or "ext4"), str(path), use.mount_options
             )
+            try:
+                self._grow_device(use)
+            except OSError as error:
+                log.warning("volume %s keeps its size: %s", use.volume.name, error)
         elif use.mount_options:
             path = self._mounts.mount(use, "bind", str(path), use.mount_options)
         if not use.read_only:
@@ -91,6 +98,12 @@ class LocalPlugin(VolumePlugin):
     def refresh(self, use: VolumeUse) -> None:
         if use.volume is not None and is_local(use.volume):
             provisioned.grow(use.volume, self._keep_free)
+        elif not use.is_block and Path(use.source["path"]).is_block_device():
+            self._grow_device(use)
+
+    def _grow_device(self, use: VolumeUse) -> None:
+        if use.volume is not None and not use.read_only:
+            devicegrowth.grow(Path(use.source["path"]), self._mounts.path(use), provisioned.size_of(use.volume))
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:

@@ -20,9 +20,12 @@ class PodMounts:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
+    def path(self, use: VolumeUse) -> Path:
+        return self._folder / use.pod.uid / use.name
+
     def mount(self, use: VolumeUse, kind: str, source: str, options: Sequence[str] = ()) -> Path:
         """Attach a file system for a pod. `kind` is its type, or "bind" for a directory of this host. Raises OSError."""
-        mount_point = self._folder / use.pod.uid / use.name
+        mount_point = self.path(use)
         make_directory(self._folder, Path(self._folder.anchor))
         make_directory(mount_point, self._folder)
         if not kernel.is_mount(mount_point):

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import os
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -22,7 +23,18 @@ from typing import Final
 
 from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, erasure, pathusers, provisioned, replaced, staging, trashfiles, trashshares
+from node.volumes import (
+    diskimage,
+    disks,
+    erasure,
+    extents,
+    pathusers,
+    provisioned,
+    replaced,
+    staging,
+    trashfiles,
+    trashshares,
+)
 from node.volumes.room import FREEING_S, STALLED_S, Levels, Room
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
@@ -40,6 +52,8 @@ TICK_S: Final = 0.5
 SETTLE_S: Final = 1.0  # how long a file system may take to show the blocks that an erasure has freed
 IMAGES_S: Final = 10.0  # how long an early erasure waits for the removal of unused images
 CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to confirm an erasure
+RECOUNT_S: Final = 5.0  # the least age of a usage that is counted again, where deleting a clone can change it
+RECOUNT_FACTOR: Final = 10  # counting takes at most a tenth of the time
 RESERVE_SHARE: Final = 0.1  # of the margin: with less free space, any trash is erased, however little that helps
 
 
@@ -49,6 +63,7 @@ class _Progress:
 
     device: int | None = None  # the disk's device, or None until the volume has been unmounted
     usage: tuple[int, int] | None = None  # bytes and inodes
+    recount_at: float = math.inf
     is_empty: bool = False  # the data is deleted
     is_erased: bool = False  # the description and the note are deleted too
     is_kept: bool = False  # the gate does not let the data be erased, because it has had another user
@@ -303,7 +318,12 @@ class Trash:
 
     def _usage(self, trashed: TrashedVolume) -> tuple[int, int]:
         progress = self._progress.get(trashed.uid) or _Progress()
-        progress.usage = progress.usage or trashfiles.usage(trashed)
+        began = self._clock.monotonic()
+        if progress.usage is None or began >= progress.recount_at:
+            progress.usage = trashfiles.usage(trashed)
+            if extents.can_share(Path(trashed.path).parent):
+                now = self._clock.monotonic()
+                progress.recount_at = now + max(RECOUNT_S, RECOUNT_FACTOR * (now - began))
         return progress.usage
 
     async def _erase_early(self, victims: Sequence[TrashedVolume]) -> None:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, disks, provisioned, shared, staging
-from node.volumes.usage import tree_size
+from node.volumes import diskimage, disks, extents, provisioned, shared, staging
+from node.volumes.usage import file_size, tree_size
 from steersman_common.volumes.trash import TrashedVolume
 
 
@@ -52,6 +52,10 @@ def device_of(trashed: TrashedVolume) -> int:
 
 def usage(trashed: TrashedVolume) -> tuple[int, int]:
     """The bytes and inodes that erasing a volume would free, not counting its own inode."""
-    image = staging.image_at(Path(trashed.path))
-    size, inodes = (image.stat().st_blocks * 512, 1) if image.exists() else tree_size(Path(trashed.path))
+    path = Path(trashed.path)
+    image = staging.image_at(path)
+    without_shared = extents.can_share(path.parent)
+    if image.exists():
+        return file_size(image, image.stat(), without_shared=without_shared), 0
+    size, inodes = tree_size(path, without_shared=without_shared)
     return size, inodes - 1

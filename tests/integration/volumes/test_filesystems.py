@@ -1,0 +1,102 @@
+"""Volumes on XFS, Btrfs and ext4 file systems of their own."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from node.host.commands import run
+from node.volumes import devicegrowth, diskimage, trashfiles
+from tests.integration.volumes.conftest import MIB, Disk, free
+from tests.integration.volumes.trashhost import Host
+from tests.support.patience import until
+
+DEVICE_MIB = 320  # XFS needs 300
+
+
+def device_with(disk: Disk, kind: str) -> Path:
+    if not shutil.which(f"mkfs.{kind}"):
+        pytest.skip(f"mkfs.{kind} is not installed")
+    image = disk.folder / "device.img"
+    image.touch()
+    os.truncate(image, DEVICE_MIB * MIB)
+    run(f"mkfs.{kind}", "-q", str(image))
+    return diskimage.attach(image)
+
+
+def double(disk: Disk, device: Path) -> None:
+    os.truncate(disk.folder / "device.img", 2 * DEVICE_MIB * MIB)
+    run("losetup", "--set-capacity", str(device))
+
+
+def total_mib(place: Path) -> int:
+    return shutil.disk_usage(place).total // MIB
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs", "btrfs"])
+def test_the_file_system_of_a_device_grows_when_its_volume_is_raised(disk: Disk, kind: str) -> None:
+    if kind == "ext4" and not diskimage._may_grow_mounted():
+        pytest.skip("expanding a mounted ext4 file system needs CAP_SYS_RESOURCE")
+    device = device_with(disk, kind)
+    small = disk.use(f"{DEVICE_MIB}Mi", made=False, path=str(device))
+    place = disk.plugin.set_up(small)
+    double(disk, device)
+    disk.plugin.refresh(small)
+    assert total_mib(place) <= DEVICE_MIB
+    disk.plugin.refresh(disk.use(f"{2 * DEVICE_MIB}Mi", made=False, path=str(device)))
+    assert total_mib(place) > 1.5 * DEVICE_MIB
+
+
+@pytest.mark.parametrize(("options", "grows"), [([], True), (["ro"], False)])
+def test_a_volume_that_was_raised_while_unused_grows_at_a_writable_mount(disk: Disk, options, grows) -> None:
+    device = device_with(disk, "xfs")
+    double(disk, device)
+    use = disk.use(f"{2 * DEVICE_MIB}Mi", made=False, path=str(device), mountOptions=options)
+    place = disk.plugin.set_up(use)
+    disk.plugin.refresh(use)
+    assert (total_mib(place) > DEVICE_MIB) == grows
+
+
+@pytest.mark.parametrize("options", [("-b", "1024"), ("-b", "4096", "-O", "^64bit")])
+def test_the_size_of_an_ext4_file_system_is_read_from_its_superblock(tmp_path: Path, options) -> None:
+    run("mkfs.ext4", "-q", *options, str(tmp_path / "device"), "32M")
+    with (tmp_path / "device").open("rb") as device:
+        assert devicegrowth.ext_size(device.fileno()) == 32 * MIB
+
+
+def host_on(disk: Disk, kind: str) -> Host:
+    host = Host(disk)
+    run("mount", str(device_with(disk, kind)), str(host.parent))
+    return host
+
+
+@pytest.mark.parametrize("kind", ["xfs", "btrfs"])
+@pytest.mark.parametrize("layout", ["directory", "block"])
+def test_blocks_that_a_clone_shares_do_not_count_as_trash(disk: Disk, kind: str, layout: str) -> None:
+    host = host_on(disk, kind)
+    trashed = host.deleted("pvc-1", layout)
+    run("sync", "--file-system", str(host.parent))
+    assert trashfiles.usage(trashed)[0] >= 10 * MIB
+    original = host.parent / ("pvc-1.img" if layout == "block" else "pvc-1")
+    run("cp", "--archive", "--reflink=always", str(original), str(host.parent / "clone"))
+    assert trashfiles.usage(trashed)[0] < (7 * MIB if layout == "block" else MIB)
+
+
+async def test_a_full_disk_keeps_cloned_trash_until_its_clone_is_deleted(disk: Disk) -> None:
+    host = host_on(disk, "xfs")
+    cloned = host.deleted("pvc-1", mebibytes=30)
+    other = host.deleted("pvc-2", mebibytes=30)
+    run("cp", "--archive", "--reflink=always", str(host.parent / "pvc-1"), str(host.parent / "clone"))
+
+    def leave_10_mib(name: str) -> None:
+        run("fallocate", "--length", str(free(host.parent) - 10 * MIB), str(host.parent / name))
+
+    leave_10_mib("first")
+    host.trashed |= {"pvc-1": cloned, "pvc-2": other}
+    async with host.running():
+        await until(lambda: "pvc-2" not in host.names() and free(host.parent) > 30 * MIB)
+        assert host.names() == ["pvc-1"]
+        shutil.rmtree(host.parent / "clone")
+        leave_10_mib("second")
+        await until(lambda: not host.names())
