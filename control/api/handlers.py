@@ -62,20 +62,31 @@ _type_meta = msgspec.json.Decoder(_TypeMeta)
 class Handlers:
     """The object service of one member.
 
-    Attributes:
-        open_stream: opens a stream to a node's agent, or None if agents are not reachable. Set it before the first call.
+    Args:
+        open_stream: opens a stream to a node's agent, or None if agents are not reachable.
+        trusted_policies: see `PythonPolicies`.
         on_warning: is told a description of the request, and the text, for each warning that a client is sent.
     """
 
-    def __init__(self, context: ApiContext, simulation_settings: Settings | None = None) -> None:
+    def __init__(
+        self,
+        context: ApiContext,
+        simulation_settings: Settings | None = None,
+        *,
+        open_stream: OpenStream | None = None,
+        on_warning: Callable[[str, str], None] | None = None,
+        trusted_policies: bool = False,
+    ) -> None:
         self.context = context
         self.reads = ObjectReader(context)
         self.watching = WatchReader(context, self.reads)
-        self.open_stream: OpenStream | None = None
-        self.on_warning: Callable[[str, str], None] | None = None
+        self._open_stream = open_stream
+        self.on_warning = on_warning
         self._reason_reader: ReasonReader | None = None
         self.simulations = Simulations(
-            context, simulation_settings or Settings(context.admission, context.network, context.root_ca)
+            context,
+            simulation_settings or Settings(context.admission, context.network, context.root_ca),
+            trusted_policies=trusted_policies,
         )
         self._allocator = Allocator(context)
         self._engine = Engine(context)
@@ -133,7 +144,7 @@ class Handlers:
         if self._reason_reader is None:
             from control.api.reads.reasons import ReasonReader  # noqa: PLC0415 - loaded above
 
-            self._reason_reader = ReasonReader(self.context, self.reads.history, self.open_stream)
+            self._reason_reader = ReasonReader(self.context, self.reads.history, self._open_stream)
         return self._reason_reader
 
     # --- writes ---

@@ -83,10 +83,10 @@ class UndoForecast(msgspec.Struct, frozen=True):
 class Simulations:
     """A member's simulations. For `trusted_policies`, see `PythonPolicies.trusted`."""
 
-    def __init__(self, context: ApiContext, settings: Settings) -> None:
+    def __init__(self, context: ApiContext, settings: Settings, *, trusted_policies: bool = False) -> None:
         self._context = context
         self._settings = settings
-        self.trusted_policies = False
+        self._trusted_policies = trusted_policies
         self._slots = SimulationSlots()
         self._threads = ThreadPoolExecutor(AT_ONCE + RESERVED, "simulation")
 
@@ -153,7 +153,7 @@ class Simulations:
             self._settings,
             seed=int(context.entropy.jitter() * (1 << 32)),
             memory=MEMORY + MEMORY_PER_BYTE * size,
-            trusted_policies=self.trusted_policies,
+            trusted_policies=self._trusted_policies,
         )
 
     async def _state(self) -> tuple[int, list[KeyValue]]:

@@ -118,6 +118,7 @@ class SessionService:
         issue_token: issues service account tokens for the pods of nodes.
         take_samples: is called with agents' measurements.
         count_requests: counts API requests, which have priority over bulk transfers.
+        simulate_stream: serves all streams in a test cluster.
     """
 
     def __init__(
@@ -136,6 +137,7 @@ class SessionService:
         issue_token: IssueToken,
         take_samples: TakeSamples | None,
         count_requests: Callable[[], int],
+        simulate_stream: Callable[[Target], Duplex] | None = None,
     ) -> None:
         self.settings = settings
         self.heartbeats = heartbeats
@@ -148,7 +150,7 @@ class SessionService:
         self._issue_token = issue_token
         self._take_samples = take_samples
         self._count_requests = count_requests
-        self.simulate_stream: Callable[[Target], Duplex] | None = None  # serves all streams in a test cluster
+        self.simulate_stream = simulate_stream
         self._term: _Term | None = None
         self._gateway = SharedGateway(client, store, entropy)
         self._serves_as_follower = False

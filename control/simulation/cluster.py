@@ -69,6 +69,7 @@ class SimulatedCluster:
         self,
         seed: int = 1,
         *,
+        trusted_policies: bool = False,
         clock: ManualClock | None = None,
         settings: Settings | None = None,
         without: Collection[str] = (),
@@ -96,7 +97,9 @@ class SimulatedCluster:
         self.client = AsyncClient(transport(local), entropy=self.entropy, actor=NAME, lossless=False)
         self.assumptions: dict[str, None] = {}
         webhooks = _AssumedWebhooks(self.context, self.assumptions)
-        self.policies: PythonPolicies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, webhooks))
+        self.policies: PythonPolicies = PythonPolicies(
+            self.context, WebhooksAndPolicies(self.context, webhooks), trusted=trusted_policies
+        )
         metrics_cache = MetricsCache(self.clock, resource.pod_labels(self.context))
         self.nodes = SimulatedNodes(self.context, self.client, metrics_cache)
         self.controllers = ControllerManager(

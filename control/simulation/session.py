@@ -48,8 +48,13 @@ class Simulation:
 
     def __init__(self, start: Start, clock: ManualClock) -> None:
         self._start = start
-        self.cluster = SimulatedCluster(start.seed, clock=clock, settings=start.settings, without=self.without)
-        self.cluster.policies.trusted = start.trusted_policies
+        self.cluster = SimulatedCluster(
+            start.seed,
+            clock=clock,
+            settings=start.settings,
+            without=self.without,
+            trusted_policies=start.trusted_policies,
+        )
         self._transport = LocalTransport(self.cluster.handlers, start.caller)
         self._before: dict[str, KeyValue] = {}
         self._kinds_before: tuple[Resource, ...] = ()

@@ -5,11 +5,11 @@ All four change together. Every backend is built around this class.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from control.store.history import History
 from control.store.index import Index
-from control.store.interface import KeyValue, Range, Txn, TxnResult
+from control.store.interface import Event, KeyValue, Range, Txn, TxnResult
 from control.store.mvcc import Budget, Decrypt, Encrypt, Mvcc
 from control.store.watch import Watcher, WatchHub
 
@@ -17,9 +17,15 @@ from control.store.watch import Watcher, WatchHub
 class AppliedState:
     """The applied state and its readers. Everything happens in one event loop; nothing here waits."""
 
-    def __init__(self, budget: Budget | None = None, state: Mvcc | None = None) -> None:
+    def __init__(
+        self,
+        budget: Budget | None = None,
+        state: Mvcc | None = None,
+        *,
+        check_events: Callable[[Sequence[Event]], None] | None = None,
+    ) -> None:
         self.state = Mvcc(budget) if state is None else state
-        self.hub = WatchHub(self.state)
+        self.hub = WatchHub(self.state, check=check_events)
         self.index = Index(self.state.get, self.state.keys)
         self.history = History(self.state)
 

@@ -170,13 +170,12 @@ class EmbeddedStore(Store):
     ) -> None:
         self._clock = clock
         self._cipher = cipher
-        self._applied = AppliedState(budget)
+        self._applied = AppliedState(budget, check_events=self._require_decrypted_events)
         self._quota = quota_bytes
         self._max_txn = max_txn_bytes
         self._metrics = StoreMetrics(registry or CollectorRegistry(), self._applied, quota_bytes)
         self._group_commit = GroupCommit(self._propose)
         self._idle: asyncio.Task[None] | None = None
-        self._applied.hub.check = self._require_decrypted_events
         self.index = self._applied.index
         self.history = self._applied.history
         self._machine = StoreMachine(self._applied, self._metrics, clock, cipher)

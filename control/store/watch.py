@@ -227,7 +227,7 @@ class Watcher:
 class WatchHub:
     """Tracks the live watchers of one store, and offers each change to those that match."""
 
-    def __init__(self, state: Mvcc) -> None:
+    def __init__(self, state: Mvcc, *, check: Callable[[Sequence[Event]], None] | None = None) -> None:
         self.state = state
         self.published = state.revision  # live watchers have been offered all events up to this revision
         self._directories: dict[str, dict[Watcher, None]] = {}  # live watchers by directory, in order of arrival
@@ -237,7 +237,7 @@ class WatchHub:
         self._unflushed: deque[Watcher] = deque()
         self._closed: StoreError | None = None
         # Called before each delivery; it can raise StoreError to stop the delivery.
-        self.check: Callable[[Sequence[Event]], None] | None = None
+        self.check = check
 
     def __len__(self) -> int:
         """Return the number of live watchers."""

@@ -11,8 +11,9 @@ from typing import Any, Final
 
 from control.ingress.gateway.definitions import gateway_class
 from control.member.member import Member
-from control.testcluster import setup, states
-from control.testcluster.nodes import Nodes
+from control.member.substitutes import Substitutes
+from control.testcluster import setup, states, streams
+from control.testcluster.nodes import Nodes, SimulatedHeartbeats
 from steersman._testing.protocol import Settings
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
@@ -33,11 +34,15 @@ class Cluster:
         clock = SystemClock()
         self._socket = socket.create_server((setup.HOST, 0))
         config = setup.prepare(Path(settings.directory), self._socket.getsockname()[1], clock)
-        self._member = Member(config, clock, SystemEntropy())
-        self._member.handlers.on_warning = self._record_warning
-        self._member.policies.trusted = True  # they are the user's own, and macOS has no sandbox
-        self._member.handlers.simulations.trusted_policies = True
-        self._nodes = Nodes(self._member, settings)
+        substitutes = Substitutes(
+            heartbeats=SimulatedHeartbeats,
+            open_stream=lambda target: self._nodes.open_stream(target, self._record_warning),
+            open_for_why=streams.open_for_why,
+            address_problem=streams.address_problem,
+            on_warning=self._record_warning,
+        )
+        self._member = Member(config, clock, SystemEntropy(), substitutes=substitutes)
+        self._nodes: Nodes = Nodes(self._member, settings)
         self._warnings: Counter[tuple[str, str]] = Counter()
         self._saved: states.State = {}
         self._saved_nodes: object = None

@@ -21,6 +21,7 @@ from control.member.member import Member
 from control.member.supervision import supervise
 from control.registry.kinds.metrics import NODE_METRICS, POD_METRICS
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.streams import Target
 from control.simulation.kubelets import RETRY_S, Kubelets
 from control.testcluster import nodestatus, rules, streams
 from control.testcluster.host import SteeredHost
@@ -47,7 +48,9 @@ SYSTEM_POD: Final = {
 }
 
 
-class _Heartbeats(Heartbeats):
+class SimulatedHeartbeats(Heartbeats):
+    """Every node has just sent a heartbeat, unless a test has marked it as lost."""
+
     def __init__(self, context: ApiContext) -> None:
         super().__init__(context.clock)
         self._context = context
@@ -82,13 +85,6 @@ class Nodes:
         self._changed = asyncio.Event()
         self._rule_numbers = itertools.count(1)
         self._tasks: list[asyncio.Task[None]] = []
-        member.sessions.heartbeats = _Heartbeats(context)
-        assert member.handlers.on_warning is not None
-        member.sessions.simulate_stream = partial(
-            streams.open_stream, context, self._kubelets, member.handlers.on_warning
-        )
-        member.handlers.open_stream = partial(streams.open_for_why, member.sessions.connect)
-        member.webhooks.address_problem = partial(streams.address_problem, context.network)
         for resource in (NODE_METRICS, POD_METRICS):
             context.virtuals[resource.prefix] = streams.NoMetrics()
         self.calls: dict[str, Callable[..., Awaitable[Any]]] = {
@@ -98,6 +94,10 @@ class Nodes:
             "print_log": self.print_log,
             "steer": self.steer,
         }
+
+    def open_stream(self, target: Target, warn: Callable[[str, str], None]) -> streams.LogStream:
+        """Serve a stream in the place of a node's agent."""
+        return streams.open_stream(self._context, self._kubelets, warn, target)
 
     # --- life cycle ---
 

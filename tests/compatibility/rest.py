@@ -9,7 +9,7 @@ from control.api.authentication.methods import CONFIGURATION_PATH, JWKS_PATH
 from control.api.rest.discovery import Discovery
 from control.api.rest.ui import ROOT
 from control.insight.targets import ROLES
-from control.member.member import STATE_PATH, TARGETS_PATH
+from control.member.servers import STATE_PATH, TARGETS_PATH
 from control.registry import REGISTRY
 
 REMEDY = (

@@ -187,7 +187,7 @@ class InProcessCluster:
     async def stop(self) -> None:
         for client in self.clients:
             await client.session.close()
-        servers = [member._rest._server for member in self.members if member._rest is not None]
+        servers = [member.servers.rest._server for member in self.members if member.servers is not None]
         left = [_below_tls(one.transport) for server in servers if server is not None for one in server.connections]
         await asyncio.gather(*(member.stop() for member in self.members))
         for transport in filter(None, left):

@@ -89,10 +89,10 @@ class PythonPolicies:
         trusted: policies may run without a sandbox. Only for a user's own tests, on the user's machine.
     """
 
-    def __init__(self, context: ApiContext, following: DynamicAdmission) -> None:
+    def __init__(self, context: ApiContext, following: DynamicAdmission, *, trusted: bool = False) -> None:
         self.switched_off: Callable[[LoadedPythonPolicy], None] = lambda _: None
         self.changed = asyncio.Event()
-        self.trusted = False
+        self.trusted = trusted
         self._context = context
         self._following = following
         self._has_sandbox = False

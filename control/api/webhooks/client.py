@@ -61,13 +61,20 @@ class WebhookClient:
     Args:
         dial: opens a connection to a pod's port; None: pods can't be reached.
         identity: the files of the certificate and the key that `opened` presents.
+        address_problem: returns why a host must not be called, or "".
     """
 
-    def __init__(self, context: ApiContext, dial: Dial | None, identity: tuple[Path, Path] | None = None) -> None:
+    def __init__(
+        self,
+        context: ApiContext,
+        dial: Dial | None,
+        identity: tuple[Path, Path] | None = None,
+        address_problem: Callable[[str], str] | None = None,
+    ) -> None:
         self._context = context
         self._identity = identity
         self._dial = dial
-        self.address_problem: Callable[[str], str] | None = None  # returns why a host must not be called, or ""
+        self._address_problem = address_problem
         self._session: aiohttp.ClientSession | None = None
 
     async def post(self, config: Mapping[str, Any], body: bytes, timeout_s: float) -> bytes:
@@ -205,7 +212,7 @@ class WebhookClient:
 
     def _check_address(self, host: str) -> None:
         """Raises WebhookError if this member must not connect to a host."""
-        if self.address_problem is not None and (problem := self.address_problem(host)):
+        if self._address_problem is not None and (problem := self._address_problem(host)):
             raise WebhookError(problem)
 
     def _endpoint(self, service_ref: Mapping[str, Any]) -> Endpoint:

@@ -110,7 +110,7 @@ class EtcdStore(Store):
         self._clock = clock
         self._quota = quota_bytes
         self._layout = Layout(address.prefix, cipher)
-        self._applied = AppliedState(state=Mirror(budget))
+        self._applied = AppliedState(state=Mirror(budget), check_events=self._require_decrypted_events)
         self._metrics = StoreMetrics(registry or CollectorRegistry(), self._applied, quota_bytes)
         self._nonce = entropy.token(12)
         self._count = itertools.count()
@@ -120,7 +120,6 @@ class EtcdStore(Store):
         self._fencing = asyncio.Lock()
         self._tasks: list[asyncio.Task[None]] = []
         self._stopped = False
-        self._applied.hub.check = self._require_decrypted_events
         self._client = EtcdClient(address, tls)
         layout, applied = self._layout, self._applied
         self._follower = Follower(self._client, layout, applied, self._on_record, self._metrics, clock)

@@ -144,7 +144,7 @@ async def test_files_issuers_and_join_tokens_name_users(world):
     user = await world.whoami(1, Authorization=f"Bearer {world.issuer.token(groups=['crew'])}")
     assert user == {"username": f"{world.issuer.url}#jane", "groups": ["crew", "system:authenticated"]}
     leader = await until(lambda: _leader(world))
-    joining = (await leader._tokens.create()).token
+    joining = (await leader.parts.tokens.create()).token
     for member in range(3):
         found = await until(lambda member=member: _known(world, member, joining))
         assert found["groups"] == ["system:bootstrappers", "system:authenticated"]

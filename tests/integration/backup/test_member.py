@@ -37,7 +37,7 @@ async def test_snapshots_are_saved_when_due_and_only_the_oldest_are_deleted(
             clock, registry = ManualClock(START + dt.timedelta(hours=hours)), CollectorRegistry()
             request = cluster_pb2.SaveSnapshotRequest()
             await backups.ScheduledSnapshots(
-                config, lambda: member._snapshots.save(request, member.caller), clock, registry
+                config, lambda: member.parts.snapshots.save(request, member.caller), clock, registry
             ).save_if_due()
             return [file.number for file in backups.snapshot_files(directory)], registry
 
@@ -56,14 +56,14 @@ async def test_snapshots_are_saved_when_due_and_only_the_oldest_are_deleted(
         assert (directory / "mine.snapshot").exists()
         assert snapshots.verify(backups.snapshot_files(directory)[-1].path).sealed == 1
 
-        keys = [key.id for key in member._pki.keys()]  # noqa: SIM118 - it is no dict
+        keys = [key.id for key in member.parts.pki.keys()]  # noqa: SIM118 - it is no dict
         assert key_ids_on_disk(config.data_dir, keys)
         assert not key_ids_on_disk(config.data_dir, keys, backups.DIRECTORY), "snapshots do not hold up a key rotation"
 
 
 async def test_an_image_whose_contents_are_gone_is_listed_as_missing(tmp_path: Path) -> None:
     async with InProcessCluster(tmp_path, 1) as cluster:
-        await cluster.members[0]._images.names.put(NamedImage("docker.io/library/web", "v1", f"sha256:{'0' * 64}"))
+        await cluster.members[0].parts.images.names.put(NamedImage("docker.io/library/web", "v1", f"sha256:{'0' * 64}"))
         (image,) = (await cluster.rest().get("/v2/_images")).json
         assert image["missing"] is True
 
@@ -74,7 +74,7 @@ async def test_a_scheduled_snapshot_has_the_latest_state_and_no_history(tmp_path
         for state in ("replaced-state", "previous-state", "latest-state"):
             document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"k": state}}
             await member.client.apply(document, namespace="default")
-        await member._scheduled_snapshots.save_if_due()
+        await member.parts.scheduled_snapshots.save_if_due()
         (file,) = backups.snapshot_files(member.config.data_dir / backups.DIRECTORY)
         assert b"latest-state" in file.path.read_bytes()
         assert b"replaced-state" not in file.path.read_bytes()

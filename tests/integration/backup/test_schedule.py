@@ -152,7 +152,7 @@ async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled)
     await scheduled.until(lambda status: status.failures)
     await scheduled.assert_reported("timed out after 3s")
     await scheduled.call("Delete")
-    await asyncio.gather(*scheduled.cluster.members[0]._backup_schedule._scheduler()._jobs._stopping)
+    await asyncio.gather(*scheduled.cluster.members[0].parts.backup_schedule._scheduler()._jobs._stopping)
     assert not scheduled.cluster.members[0].store.present("/cluster/secrets/").kvs
 
 
@@ -166,7 +166,9 @@ async def test_only_an_administrator_with_the_right_password_sets_a_schedule(sch
         with pytest.raises(ApiError, match="cannot export"):
             await call
     await rest.get("/metrics")
-    assert scheduled.cluster.members[0]._backup_schedule._scheduler.cache_info().currsize == 0, "it is not loaded yet"
+    assert scheduled.cluster.members[0].parts.backup_schedule._scheduler.cache_info().currsize == 0, (
+        "it is not loaded yet"
+    )
     with pytest.raises(ApiError, match="control-1 cannot make backups: wrong password"):
         await scheduled.set(password="wrong")
     async with scheduled.client() as client:

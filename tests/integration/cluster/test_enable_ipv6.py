@@ -17,6 +17,6 @@ async def test_a_member_that_is_too_old_is_named(tmp_path: Path) -> None:
     async with InProcessCluster(tmp_path, 2) as cluster:
         member = cluster.members[0]
         await until(lambda: len(member.members.announced) == 2, "both members are known")
-        await peerversions.require(member._link, member.members, "control-1", dualstack.SINCE_VERSION)
+        await peerversions.require(member.parts.link, member.members, "control-1", dualstack.SINCE_VERSION)
         with pytest.raises(ApiError, match=r"member control-2 has version .*: upgrade it"):
-            await peerversions.require(member._link, member.members, "control-1", "99.0.0")
+            await peerversions.require(member.parts.link, member.members, "control-1", "99.0.0")

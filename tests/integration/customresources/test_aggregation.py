@@ -148,7 +148,7 @@ async def test_a_remote_api_gets_the_request_and_the_callers_name(
         assert (await api.get(f"{FAR}/moved")).status == 502
         assert (await api.get(f"{FAR}/cached")).status == 304
         async with api.watch(f"{FAR}/nodes?watch=1"):
-            assert not any(level.executing for level in cluster.members[0]._flows._levels.by_name.values())
+            assert not any(level.executing for level in cluster.members[0].parts.flows._levels.by_name.values())
     finally:
         watches_end.set()
         await api.ask("DELETE", f"{SERVICES}/v1beta1.far.example.com")

@@ -78,7 +78,7 @@ def is_in(table, path):
 
 
 def seats_given(member):
-    return member._flows.dispatched()
+    return member.parts.flows.dispatched()
 
 
 class AuditLog:
@@ -109,7 +109,7 @@ async def remote_api(rest, cluster):
     spec = {"group": "guarded.example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
     document = {"metadata": {"name": "v1.guarded.example.com"}, "spec": {**spec, "service": service}}
     await rest.made("/apis/apiregistration.k8s.io/v1/apiservices", document)
-    await until(lambda: cluster.members[0]._aggregation.remote("/apis/guarded.example.com/v1"))
+    await until(lambda: cluster.members[0].parts.aggregation.remote("/apis/guarded.example.com/v1"))
     yield
     await rest.ask("DELETE", "/apis/apiregistration.k8s.io/v1/apiservices/v1.guarded.example.com")
 
@@ -118,8 +118,8 @@ async def remote_api(rest, cluster):
 async def test_every_type_of_rest_route_passes_the_guards(cluster, folder, monkeypatch):
     assert {name for name in vars(Router) if name.endswith("_route")} == {"_route", *ROUTES}
     member, log = cluster.members[0], AuditLog(folder)
-    monkeypatch.setattr(type(member._prometheus), "is_connected", lambda _: True)
-    counters = member._rest._router._rest.metrics
+    monkeypatch.setattr(type(member.parts.prometheus), "is_connected", lambda _: True)
+    counters = member.servers.rest._router._rest.metrics
     for path in (path for paths in ROUTES.values() for path in paths):
         for user in ("", "alice"):
             agent = uuid.uuid4().hex
@@ -169,9 +169,9 @@ def calls_counted(label):
 async def test_every_grpc_method_passes_the_guards(cluster, folder, port):
     member, log = cluster.members[0], AuditLog(folder)
     server, address = {
-        "grpc": (member._grpc, member.config.grpc_listen),
-        "rest": (member._bridged, member.config.rest_listen),
-        "bootstrap": (member._bootstrap, member.config.bootstrap_address),
+        "grpc": (member.servers.grpc, member.config.grpc_listen),
+        "rest": (member.servers.bridged, member.config.rest_listen),
+        "bootstrap": (member.servers.bootstrap, member.config.bootstrap_address),
     }[port]
     methods = [method_of(method) for service in server.services for method in service.methods]
     agent, wrong = uuid.uuid4().hex, []
@@ -200,7 +200,7 @@ async def test_every_grpc_method_passes_the_guards(cluster, folder, port):
 
 async def test_an_administrator_cannot_impersonate_a_node_towards_its_gateway(cluster):
     member = cluster.members[0]
-    (gateway,) = (service for service in member._grpc.services if service.descriptor.name == "NodeGateway")
+    (gateway,) = (service for service in member.servers.grpc.services if service.descriptor.name == "NodeGateway")
     metadata = ("impersonate-user", "system:node:a"), ("impersonate-group", "system:nodes")
     async with channel(cluster, member.config.grpc_listen, "admin") as admin:
         codes = {await outcome(admin, method_of(method), metadata) for method in gateway.methods}

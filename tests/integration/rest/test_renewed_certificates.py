@@ -33,10 +33,10 @@ async def test_a_client_uses_a_certificate_that_was_renewed_on_its_disk(tmp_path
 async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path: Path) -> None:
     async with InProcessCluster(tmp_path, 3) as cluster:
         follower = next(member for member in cluster.members if not member.leadership.is_self)
-        await follower._link.close()
-        files.renew_member(follower._pki, follower.config.name, [], FUTURE)
-        follower._link.channel()
-        files.renew_member(follower._pki, follower.config.name, [], SystemClock())
+        await follower.parts.link.close()
+        files.renew_member(follower.parts.pki, follower.config.name, [], FUTURE)
+        follower.parts.link.channel()
+        files.renew_member(follower.parts.pki, follower.config.name, [], SystemClock())
         follower._certificate_renewed()
         rest = cluster.rest(cluster.members.index(follower))
         await rest.made("/api/v1/namespaces/default/configmaps", config_map("note"))

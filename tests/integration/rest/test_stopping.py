@@ -21,7 +21,7 @@ async def test_clients_are_sent_away_while_the_last_writes_finish(tmp_path: Path
         port = cluster.rest().port
         async with connected(f"127.0.0.1:{port}", cluster.tls()) as client:
             watch = await client.watch("/api/v1/configmaps?watch=1&labelSelector=none")
-            with member._link.writes:  # a slow write, which holds the stop
+            with member.parts.link.writes:  # a slow write, which holds the stop
                 stopping = asyncio.create_task(cluster.members.pop().stop())
                 await client.until(lambda: client.goaway)
                 assert not watch.ended

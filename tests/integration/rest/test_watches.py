@@ -154,7 +154,7 @@ async def test_a_client_that_takes_nothing_holds_nobody_up(rest: Any, cluster: A
     big = "v" * (500 << 10)
     for number in range(40):  # 20 MB: more than sockets and buffers hold
         await rest.made(path, {"metadata": {"name": f"big{number}"}, "data": {"k": big}})
-    transports = [c.transport for c in cluster.members[0]._rest._server.connections if c.transport is not None]
+    transports = [c.transport for c in cluster.members[0].servers.rest._server.connections if c.transport is not None]
     assert max(t.get_write_buffer_size() for t in transports) < 4 << 20
     writer.transport.abort()
     with suppress(ConnectionError, ssl.SSLError):

@@ -1,0 +1,163 @@
+"""A member's gRPC and REST servers, and the services and routes of each."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from functools import partial
+from typing import Final
+
+from control.api import kubeletaccess
+from control.api.authentication.methods import openid_pages
+from control.api.cluster.authority import AuthorityHandlers
+from control.api.cluster.pod_ranges import PodRangeHandlers
+from control.api.cluster.users import UserHandlers
+from control.api.grpc import stream_access
+from control.api.grpc.credentials import CallerResolver
+from control.api.grpc.exchange import GrpcChain
+from control.api.grpc.forwarding_server import ForwardingServicer
+from control.api.grpc.server import BootstrapServer, BridgedServer, GrpcServer
+from control.api.grpc.servicers import ClusterServicer, EncryptionServicer, ObjectsServicer, SchedulingServicer
+from control.api.grpc.simulation import SimulationServicer
+from control.api.metrics.custom import CustomMetrics
+from control.api.rest import RestServer
+from control.api.rest.grpc_bridge import GrpcBridge
+from control.api.rest.images import ImageRoutes
+from control.api.rest.pages import Pages
+from control.api.rest.router import Router
+from control.api.rest.server import version_document
+from control.api.rest.streams.service import Streams
+from control.api.scheduling import SchedulingHandlers
+from control.controllers.network.addresspool import parse_pool
+from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
+from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
+from control.insight.targets import ROLES
+from control.member import peerversions
+from control.member.parts import Parts
+from control.sessions import servicers
+from control.transport.rpc import Service
+from steersman.version import KUBERNETES_VERSION, VERSION
+
+STATE_PATH: Final = "/metrics/state"  # what kube-state-metrics would export
+TARGETS_PATH: Final = "/metrics/targets"  # scrape targets by role, as in Prometheus' Kubernetes service discovery
+STOP_GRACE_S: Final = 1.0  # for calls under way when the member stops; watches are ended by the store
+
+
+class Servers:
+    """The servers of one member. Create them inside the running event loop."""
+
+    def __init__(self, parts: Parts) -> None:
+        config = parts.config
+        authenticator = parts.authentication.authenticator
+        chain = GrpcChain(parts.chain, CallerResolver(authenticator.of_token), parts.context.registry)
+        review_access = partial(kubeletaccess.review, authenticator, parts.context.authorizer)
+        self._forwarded = ForwardingServicer(parts.handlers, parts.clock, parts.link.writes)
+        for_users = _user_services(parts)
+        for_peers = (
+            self._forwarded.service,
+            servicers.NodeGateway(parts.sessions, review_access=review_access).service,
+            servicers.SessionRelay(parts.sessions).service,
+        )
+        bridge = GrpcBridge(parts.entropy)
+        self.grpc = GrpcServer(config.grpc_listen, parts.pki, chain, (*for_users, *for_peers))
+        self.bridged = BridgedServer(bridge.address, chain, for_users)
+        self.bootstrap = BootstrapServer(config.bootstrap_address, parts.pki, chain, parts.sessions.bootstrap.service)
+        self.rest = RestServer(config.rest_listen, parts.pki, _router(parts), bridge)
+
+    async def start(self, rest_socket: socket.socket | None) -> None:
+        """Open the ports. Raises ListenError."""
+        await self.bridged.start()
+        await self.rest.start(rest_socket)
+        await self.bootstrap.start()
+        await self.grpc.start()
+        await self._set_serving(True)
+
+    async def drain(self) -> None:
+        """Fail the health checks, so that load balancers and clients go to other members."""
+        await self._set_serving(False)
+        self.rest.drain()
+
+    async def stop(self) -> None:
+        """Close the ports, after a short grace period for the calls under way."""
+        self._forwarded.close()
+        servers = (self.grpc, self.bridged, self.bootstrap)
+        await asyncio.gather(*(server.stop(STOP_GRACE_S) for server in servers), return_exceptions=True)
+        await self.rest.stop()
+
+    async def _set_serving(self, serves: bool) -> None:
+        await self.grpc.set_serving(serves)
+        await self.bridged.set_serving(serves)
+
+
+def _user_services(parts: Parts) -> tuple[Service, ...]:
+    """Build the gRPC services that both the main port and the REST port serve."""
+    config = parts.config
+    authority = AuthorityHandlers(parts.context, parts.authority)
+    users = UserHandlers(parts.context, parts.authority)
+    pod_ranges = PodRangeHandlers(
+        parts.context,
+        parse_pool(config.load_balancer_addresses),
+        lambda: (*parts.members.grpc_addresses(), config.api_address),
+        parts.sessions.nodes_with_one_pod_range,
+        parts.sessions.ipv6_obstacles,
+        lambda version: peerversions.require(parts.link, parts.members, config.name, version),
+    )
+    cluster = ClusterServicer(
+        parts.cluster,
+        parts.membership,
+        parts.snapshots,
+        users,
+        authority,
+        pod_ranges,
+        parts.backup_schedule,
+        parts.link,
+    )
+    scheduling = SchedulingHandlers(parts.context, parts.handlers, parts.leader.offers)
+    return (
+        ObjectsServicer(parts.handlers, parts.link).service,
+        cluster.service,
+        EncryptionServicer(parts.encryption, parts.link).service,
+        SchedulingServicer(scheduling, parts.link).service,
+        SimulationServicer(parts.handlers.simulations, parts.reports, parts.context.registry).service,
+        servicers.Streams(parts.sessions, admit=partial(stream_access.admit, parts.context)).service,
+    )
+
+
+def _router(parts: Parts) -> Router:
+    custom_metrics = CustomMetrics(parts.context, parts.handlers.reads, parts.prometheus)
+    pages = Pages(
+        parts.handlers,
+        parts.checks,
+        parts.registry,
+        version=version_document(VERSION, KUBERNETES_VERSION),
+        address=parts.config.advertised_rest,
+        documents={
+            **openid_pages(parts.authentication.accounts, parts.config.advertised_rest),
+            STATE_PATH: partial(_state_page, parts),
+            **{f"{TARGETS_PATH}/{role}": partial(_targets_page, parts, role) for role in ROLES},
+        },
+        aggregation=parts.aggregation,
+        custom_metrics=custom_metrics,
+    )
+    return Router(
+        parts.chain,
+        parts.authentication.authenticator,
+        parts.handlers,
+        parts.link,
+        parts.registry,
+        pages=pages,
+        streams=Streams(parts.context, parts.sessions.connect, parts.client).by_subresource(),
+        aggregation=parts.aggregation,
+        custom_metrics=custom_metrics,
+        image_routes=ImageRoutes(parts.context, parts.images),
+    )
+
+
+async def _state_page(parts: Parts) -> tuple[str, bytes]:
+    """Return the object state metrics, from this member's copy of the store."""
+    return STATE_TYPE, await parts.state.page() + await parts.health.text()
+
+
+async def _targets_page(parts: Parts, role: str) -> tuple[str, bytes]:
+    """Return the scrape targets of a role, from this member's copy of the store."""
+    return TARGETS_TYPE, await parts.targets.page(role)
