@@ -123,6 +123,7 @@ class HollowNode:
             clock,
             entropy,
             _sleep,
+            save_members=lambda _: None,
         )
         self._host = self.host_type(clock)
         self._pods: dict[str, tuple[Pod, int]] = {}
@@ -221,6 +222,18 @@ class HollowNode:
         return
 
     def heartbeat_acked(self) -> None:
+        return
+
+    def check_cluster(self, _cluster_uid: str) -> None:
+        return
+
+    def image_source(self, _source: node_pb2.ImageSource) -> None:
+        return
+
+    def cpu_thresholds(self, _thresholds: node_pb2.CpuRates) -> None:
+        return
+
+    def revoked(self) -> None:
         return
 
     def disconnected(self) -> None:

@@ -400,17 +400,17 @@ async def _run(
         enrolment.connect,
         clock,
         entropy,
+        save_members=enrolment.save_members,
         credential_providers=credential_providers,
     )
     parts = agent.parts
-    parts.control.on_members = enrolment.save_members
     runtime.use_cluster_images(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
     runtime.limit_pulls(parts.image_room.within_free_space, parts.room.keep_free)
     warn = partial(parts.events.node, "ImageSharingFailed", warning=True)
-    serve_images = runtime.share_images(parts.image_tracker, enrolment.tls, warn).serve if pulls.share else None
-    serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca, serve_images))
+    sharing = runtime.share_images(parts.image_tracker, enrolment.tls, warn) if pulls.share else None
+    serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca, sharing))
     gc.freeze()  # these objects live until exit, so exclude them from garbage collection
     loop = asyncio.get_running_loop()
     work = asyncio.ensure_future(agent.run())

@@ -20,7 +20,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -68,15 +68,16 @@ class Agent:
         clock: Clock,
         entropy: Entropy,
         *,
+        save_members: Callable[[Sequence[str]], None],
         credential_providers: tuple[CredentialProvider, ...] = (),
         sleep: Sleep = asyncio.sleep,
     ) -> None:
         metrics = NodeMetrics()
-        control = ControlPlane(members, connect, Lease(0.0, -math.inf), metrics, clock, entropy, sleep)
+        control = ControlPlane(
+            members, connect, Lease(0.0, -math.inf), metrics, clock, entropy, sleep, save_members=save_members
+        )
         self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep, credential_providers)
-        control.on_revoked = self._revoked
         self._home = HomeCluster(config.data_dir)
-        control.check_cluster = partial(self._home.accept, config.name)
         self._early_exits: AsyncIterator[RuntimeEvent] | None = None
 
     # --- startup and shutdown ---
@@ -233,6 +234,10 @@ class Agent:
             ipv6_obstacle=self.parts.data_plane.network.ipv6_obstacle(),
         )
 
+    def check_cluster(self, cluster_uid: str) -> None:
+        """Raise ApiError if a Welcome comes from another cluster. Nothing in the Welcome has been used yet."""
+        self._home.accept(self.parts.config.name, cluster_uid)
+
     async def welcomed(self, welcome: node_pb2.Welcome) -> None:
         """The leader accepted the session: apply the network's address ranges, and report everything again."""
         parts = self.parts
@@ -284,7 +289,15 @@ class Agent:
     def close_stream(self, stream_id: str) -> None:
         self.parts.streams.end(stream_id)
 
-    def _revoked(self) -> None:
+    def image_source(self, source: node_pb2.ImageSource) -> None:
+        """The leader has answered an ImageQuery."""
+        self.parts.image_tracker.answered(source)
+
+    def cpu_thresholds(self, thresholds: node_pb2.CpuRates) -> None:
+        """The leader has answered ResourceSamples."""
+        self.parts.surge_watch.follow(thresholds)
+
+    def revoked(self) -> None:
         """Stop all pods, because the Node was deleted.
 
         The pods are replaced elsewhere, and no session will tell this agent to stop them.

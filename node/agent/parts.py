@@ -1,12 +1,13 @@
 """Builds the agent's parts, each one after the parts that it uses. Nothing here starts anything: `node.agent.agent` does.
 
-Where an earlier part must call a later one, there is no forward reference. Either the earlier part's loop takes the later
-part as an argument, or the earlier part has a callback that is set once the later part exists.
+Every part gets its collaborators in its constructor. Where an earlier part must call a later one, either the earlier
+part's loop takes the later part as an argument, or it gets a method of `Parts`, which finds the later part when called.
 """
 
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 
@@ -22,7 +23,7 @@ from node.controlplane.imagetracker import TrackerClient
 from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
-from node.devices.allocator import DeviceAllocator
+from node.devices.allocator import DeviceAllocator, WaitingUser
 from node.devices.registry import DeviceRegistry
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
@@ -114,16 +115,16 @@ class Parts:
         self.host_stats = Host(config.node_cgroup, data_dir=config.data_dir)
         self.checkpoint = Checkpoint(config.data_dir)
         self.object_files = ObjectFiles(config.data_dir, self.sleep)
-        self.assignments = Assignments()
-        self.assignments.keep = self.object_files.changed
+        self.assignments = Assignments(keep=self.object_files.changed)
 
     def _build_reporting(self) -> None:
         """Everything that sends to the control plane: statuses, events, and requests for tokens."""
-        self.reporter = Reporter(self.control.send, self.metrics, self.sleep)
+        self.reporter = Reporter(
+            self.control.send, self.metrics, self.sleep, on_node_acknowledged=self._node_status_stored
+        )
         self.events = EventRecorder(self.config.name, self.clock, self.reporter.event)
         self.leader = LeaderCalls(self.control)
         self.image_tracker = TrackerClient(self.control.send, self.clock)
-        self.control.on_image_source = self.image_tracker.answered
         self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.control.cluster_clock)
 
     def _build_network(self, make_network: MakeNetwork) -> None:
@@ -159,6 +160,7 @@ class Parts:
             self.status_changed,
             in_thread,
             self.sleep,
+            on_drivers_changed=self._csi_drivers_changed,
         )
         self.signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
         notes = config.pods_dir.parent / PROVISIONED_RECORDS
@@ -178,14 +180,12 @@ class Parts:
 
     def _build_devices(self) -> None:
         """Device plug-ins, and the watcher that finds the sockets of both device plug-ins and CSI drivers."""
-        self.device_registry = DeviceRegistry(self.config.data_dir / "device-resources.json", self.clock)
-        self.device_allocator = DeviceAllocator(self.device_registry, self.events, self.facts.boot_id)
-
-        def devices_changed(resource: str) -> None:
-            self.device_allocator.devices_changed(resource)
-            self.status_changed()
-
-        self.device_registry.on_change = devices_changed
+        self.device_registry = DeviceRegistry(
+            self.config.data_dir / "device-resources.json", self.clock, self._devices_changed
+        )
+        self.device_allocator = DeviceAllocator(
+            self.device_registry, self.events, self.facts.boot_id, self._unfinished_pods
+        )
         self.plugin_watcher = PluginWatcher(
             self.config.kubelet_root / "plugins_registry",
             {"CSIPlugin": self.csi.registration, "DevicePlugin": self.device_registry},
@@ -197,7 +197,7 @@ class Parts:
     def _build_pods(self) -> None:
         """The pod workers, and the parts that stop or restart pods through them."""
         config, facts = self.config, self.facts
-        self.exits = ExitWatch(self.runtime)
+        self.exits = ExitWatch(self.runtime, self._runtime_connection_changed)
         self.pod_host = PodHost(
             node=NodeFacts(
                 config.name,
@@ -230,8 +230,6 @@ class Parts:
             devices=self.device_allocator,
         )
         self.workers = workers = PodWorkers(self.pod_host, self.reporter)
-        self.device_allocator.users = workers.unfinished
-        self.csi.on_drivers_changed = partial(workers.surroundings_changed, Difference(volumes=True))
         self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
         self.volume_monitor = VolumeMonitor(
             self.config.name,
@@ -325,7 +323,6 @@ class Parts:
             self.workers.record_oom_kill,
         )
         self.surge_watch = SurgeWatch(self.sampler, self.host_stats, self.clock, self.control.send, self.sleep)
-        self.control.on_cpu_thresholds = self.surge_watch.follow
 
     def _build_endpoints(self) -> None:
         """The kubelet's endpoints (metrics, stats, configz), and the streams for logs, exec and port-forward."""
@@ -377,6 +374,24 @@ class Parts:
         config = self.config
         own = (config.pods_dir, config.kubelet_root, config.data_dir / "runtime")
         await seenmounts.keep_recording(self.volumes.notes, own, in_thread, self.sleep)
+
+    # --- calls from earlier parts to later ones ---
+
+    def _node_status_stored(self, status: bytes) -> None:
+        self.csi.status_stored(status)
+
+    def _csi_drivers_changed(self) -> None:
+        self.workers.surroundings_changed(Difference(volumes=True))
+
+    def _devices_changed(self, resource: str) -> None:
+        self.device_allocator.devices_changed(resource)
+        self.status_changed()
+
+    def _unfinished_pods(self) -> Iterable[WaitingUser]:
+        return self.workers.unfinished()
+
+    def _runtime_connection_changed(self, connected: bool) -> None:
+        self.status.runtime_connection_changed(connected)
 
     def _pod_documents(self) -> list[bytes]:
         """The assigned pods with their current status. The leader does not send back what the agent has reported."""

@@ -20,14 +20,10 @@ OFFER_PERIOD_S: Final = 600.0  # a session at a follower outlives its leader, an
 
 
 class TrackerClient:
-    """Talks to the tracker over the session.
-
-    Attributes:
-        keys: returns what this node offers.
-    """
+    """Talks to the tracker over the session."""
 
     def __init__(self, send: Callable[[node_pb2.AgentMessage], bool], clock: Clock) -> None:
-        self.keys: Callable[[], set[int]] = set
+        self._keys: Callable[[], set[int]] = set
         self._send = send
         self._port = 0
         self._clock = clock
@@ -36,14 +32,15 @@ class TrackerClient:
         self._answers: dict[int, asyncio.Future[node_pb2.ImageSource]] = {}
         self._repeat_at = self._silent_until = -math.inf
 
-    def serve_at(self, port: int) -> None:
-        """Begin to offer content, because other nodes can now download it from this port."""
+    def serve_at(self, port: int, keys: Callable[[], set[int]]) -> None:
+        """Begin to offer the content that `keys` names, because other nodes can now download it from this port."""
+        self._keys = keys
         self._port = port
         self.offer()
 
     def offer(self) -> None:
         """Send this node's offer, if it has changed."""
-        if self._port and (keys := self.keys()) != self._listed:
+        if self._port and (keys := self._keys()) != self._listed:
             self._listed = keys
             self._send(node_pb2.AgentMessage(image_offer=node_pb2.ImageOffer(port=self._port, keys=keys)))
 

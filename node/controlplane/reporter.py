@@ -46,6 +46,8 @@ class Reporter:
         send: Callable[[node_pb2.AgentMessage], bool],
         metrics: NodeMetrics,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        *,
+        on_node_acknowledged: Callable[[bytes], None],
     ) -> None:
         self._send = send
         self._metrics = metrics
@@ -67,7 +69,7 @@ class Reporter:
         self._drivers: node_pb2.CSIDrivers | None = None
         self._expansions: dict[str, node_pb2.GrownClaim | node_pb2.ClaimExpansion] = {}  # by the claim's uid
         # Called with each node status that the control plane acknowledges.
-        self.on_node_acknowledged: Callable[[bytes], None] = lambda _: None
+        self._on_node_acknowledged = on_node_acknowledged
 
     # --- changes to report ---
 
@@ -153,7 +155,7 @@ class Reporter:
             self._node_status = self._node_status or report.node_status_json
             self._has_changes.set()
         else:
-            self.on_node_acknowledged(report.node_status_json)
+            self._on_node_acknowledged(report.node_status_json)
 
     def _requeue(self, report: node_pb2.StatusReport) -> None:
         """Queue the contents of a report that may not have been stored. Newer values take precedence."""

@@ -83,15 +83,19 @@ class Lease:
 
 
 class Handler(Protocol):
-    """The consumer of the session."""
+    """The consumer of the session. `node.agent.agent.Agent` documents each call."""
 
     def hello(self) -> node_pb2.Hello: ...
+    def check_cluster(self, cluster_uid: str) -> None: ...
     async def welcomed(self, welcome: node_pb2.Welcome) -> None: ...
     def changes(self, changes: node_pb2.Changes) -> None: ...
     def status_ack(self, ack: node_pb2.StatusAck) -> None: ...
     def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None: ...
     def close_stream(self, stream_id: str) -> None: ...
     def heartbeat_acked(self) -> None: ...
+    def image_source(self, source: node_pb2.ImageSource) -> None: ...
+    def cpu_thresholds(self, thresholds: node_pb2.CpuRates) -> None: ...
+    def revoked(self) -> None: ...
     def disconnected(self) -> None: ...
 
 
@@ -120,14 +124,10 @@ class ControlPlane:
     Args:
         members: gRPC addresses to begin with.
         connect: makes a channel to an address with the node's current certificate.
+        save_members: called with the current members' addresses.
 
     Attributes:
-        on_members: called with the current members' addresses, to save them.
-        check_cluster: called with the cluster UID of a Welcome before anything else is used. Raises ApiError.
-        on_image_source: called with the leader's answer to an ImageQuery.
-        on_cpu_thresholds: called with the leader's answer to ResourceSamples.
-        on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
-        revoked: whether that has happened since the last session.
+        revoked: whether a member has refused the node's certificate since the last session, as for a deleted Node.
         ca_pem: the CAs that the leader trusts; empty until the leader sends them.
         had_session: whether this process has ever had a session.
     """
@@ -141,13 +141,11 @@ class ControlPlane:
         clock: Clock,
         entropy: Entropy,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        *,
+        save_members: Callable[[Sequence[str]], None],
     ) -> None:
         self.members = list(members)
-        self.on_members: Callable[[Sequence[str]], None] = lambda _: None
-        self.check_cluster: Callable[[str], None] = lambda _: None
-        self.on_revoked: Callable[[], None] = lambda: None
-        self.on_cpu_thresholds: Callable[[node_pb2.CpuRates], None] = lambda _: None
-        self.on_image_source: Callable[[node_pb2.ImageSource], None] = lambda _: None
+        self._save_members = save_members
         self.ca_pem = b""
         self.revoked = False
         self.had_session = False
@@ -188,7 +186,7 @@ class ControlPlane:
         """Update the member addresses. An empty list is ignored."""
         if members:
             self.members = list(dict.fromkeys((*members, *self._initial_members)))
-            self.on_members(members)
+            self._save_members(members)
 
     def credentials_changed(self) -> None:
         """Use new channels for the next session and stream: a channel keeps the certificate that it was made with."""
@@ -250,7 +248,7 @@ class ControlPlane:
                 await _raise_status(call)
                 return False, "", "the member closed the session without a response", 0.0
             welcome = first.welcome
-            self.check_cluster(welcome.cluster_uid)
+            handler.check_cluster(welcome.cluster_uid)
             self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
@@ -275,10 +273,10 @@ class ControlPlane:
             trailing = error.trailing_metadata() or ()
             leader = next((str(value) for key, value in trailing if key == LEADER_KEY), "")
             refusal = ApiError.from_rpc(error)
-            self._on_refusal(target, refusal)
+            self._on_refusal(target, refusal, handler)
             return welcomed, leader, refusal.message, float(refusal.retry_after)
         except ApiError as error:
-            self._on_refusal(target, error)
+            self._on_refusal(target, error, handler)
             return welcomed, "", error.message, 0.0
         except TimeoutError as error:
             return welcomed, "", str(error) or "timed out waiting for the member to accept the session", 0.0
@@ -300,11 +298,11 @@ class ControlPlane:
             while self._stream_channels:
                 await self._stream_channels.pop().close()
 
-    def _on_refusal(self, target: str, error: ApiError) -> None:
+    def _on_refusal(self, target: str, error: ApiError, handler: Handler) -> None:
         now = self._clock.monotonic()
         if error.reason == "Unauthorized" and not self.revoked:
             self.revoked = True
-            self.on_revoked()
+            handler.revoked()
         elif error.reason == FOREIGN_CLUSTER and now - self._foreign_logged_at >= FOREIGN_LOG_PERIOD_S:
             self._foreign_logged_at = now
             log.error("ignoring the control plane at %s: %s", target, error)
@@ -353,9 +351,9 @@ class ControlPlane:
                 case "status_ack":
                     handler.status_ack(message.status_ack)
                 case "image_source":
-                    self.on_image_source(message.image_source)
+                    handler.image_source(message.image_source)
                 case "cpu_thresholds":
-                    self.on_cpu_thresholds(message.cpu_thresholds)
+                    handler.cpu_thresholds(message.cpu_thresholds)
                 case "close_stream":
                     handler.close_stream(message.close_stream.stream_id)
                 case "open_stream":

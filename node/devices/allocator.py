@@ -56,16 +56,18 @@ class WaitingUser(DeviceUser, Protocol):
 class DeviceAllocator:
     """Allocates the registry's devices, and keeps their health current in the pods' statuses.
 
-    Attributes:
+    Args:
         users: returns the node's unfinished pods.
     """
 
-    def __init__(self, registry: DeviceRegistry, events: EventRecorder, boot_id: str) -> None:
+    def __init__(
+        self, registry: DeviceRegistry, events: EventRecorder, boot_id: str, users: Callable[[], Iterable[WaitingUser]]
+    ) -> None:
         self._registry = registry
         self._events = events
         self._boot_id = boot_id
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)  # by resource name
-        self.users: Callable[[], Iterable[WaitingUser]] = tuple
+        self.users = users
 
     async def prepare(self, user: DeviceUser, starting: Container) -> None:
         """Make the devices of a container ready for its start.

@@ -61,16 +61,16 @@ class _Resource:
 class DeviceRegistry:
     """The plug-ins and their devices, by resource name.
 
-    Attributes:
+    Args:
         on_change: called with a resource's name when its devices or their health may have changed.
     """
 
-    def __init__(self, names_file: Path, clock: Clock) -> None:
+    def __init__(self, names_file: Path, clock: Clock, on_change: Callable[[str], None]) -> None:
         self._names_file = names_file
         self._clock = clock
         self._resources = {name: _Resource() for name in self._load_names()}
         self._watches: dict[Connection, asyncio.Task[None]] = {}
-        self.on_change: Callable[[str], None] = lambda _resource: None
+        self._on_change = on_change
 
     # --- queries ---
 
@@ -133,7 +133,7 @@ class DeviceRegistry:
 
     async def close(self) -> None:
         """Disconnect from all plug-ins, without reporting their devices as lost."""
-        self.on_change = lambda _resource: None
+        self._on_change = lambda _resource: None
         await cancel_all(*self._watches.values())
 
     async def _watch(self, connection: Connection) -> None:
@@ -143,7 +143,7 @@ class DeviceRegistry:
             async for devices in connection.plugin.watch():
                 connection.devices, connection.listed = devices, True
                 self._drop_superseded(connection)
-                self.on_change(name)
+                self._on_change(name)
             log.info("the device plug-in for %s has stopped", name)
         except PluginError as error:
             log.warning("%s", error)
@@ -153,7 +153,7 @@ class DeviceRegistry:
             resource.connections.remove(connection)
             del self._watches[connection]
             await connection.plugin.close()
-            self.on_change(name)
+            self._on_change(name)
 
     def _drop_superseded(self, connection: Connection) -> None:
         """Close older connections through the same socket. Some plug-ins register repeatedly."""

@@ -50,12 +50,14 @@ def _do_nothing() -> None:
 class EnvoyManager:
     """Starts, configures and stops Envoy as the control plane's configuration requires.
 
-    Attributes:
+    Args:
         member: returns this node's mesh settings, or None if it is not in the mesh.
-        serves_mesh: whether Envoy takes the connections of the mesh's clients.
         on_mesh: called when `serves_mesh` changes.
-        open_ports: the ports of Ingresses and Gateways on which Envoy listens; the host's firewall is opened for them.
         on_ports: called when `open_ports` changes.
+
+    Attributes:
+        serves_mesh: whether Envoy takes the connections of the mesh's clients.
+        open_ports: the ports of Ingresses and Gateways on which Envoy listens; the host's firewall is opened for them.
         start_error: why Envoy could not be started, or "".
         rejection: returns why Envoy rejected a route, or "".
     """
@@ -71,6 +73,10 @@ class EnvoyManager:
         pod_namespaces: Path | None = None,
         warn_owner: WarnOwner = ignore_warning,
         program: Path | None = None,
+        *,
+        member: Callable[[], Member | None] = _do_nothing,
+        on_mesh: Callable[[], None] = _do_nothing,
+        on_ports: Callable[[], None] = _do_nothing,
     ) -> None:
         self._program = program  # None: the bundled Envoy
         self.process = EnvoyProcess(folder, node, pod_namespaces)
@@ -86,11 +92,11 @@ class EnvoyManager:
         self.start_error = ""
         self._warned_at: dict[str, float] = {}  # by the UID of an Ingress or route
         self.rejection: Callable[[Route], str] = lambda _route: ""
-        self.member: Callable[[], Member | None] = _do_nothing
-        self.on_mesh: Callable[[], None] = _do_nothing
+        self.member = member
+        self._on_mesh = on_mesh
         self._mesh_marker = folder / "serves-mesh"  # preserves `serves_mesh` across agent restarts
         self.serves_mesh = self._mesh_marker.exists() and bool(self.process.pid)
-        self.on_ports: Callable[[], None] = _do_nothing
+        self._on_ports = on_ports
         self._ports_file = folder / "open-ports.json"  # preserves `open_ports` across agent restarts
         self._published = asyncio.Event()
         self.open_ports: frozenset[OpenPort] = frozenset()
@@ -269,7 +275,7 @@ class EnvoyManager:
             self.open_ports = ports
             with suppress(OSError):  # the next agent asks Envoy again
                 self._ports_file.write_bytes(msgspec.json.encode(ports))
-            self.on_ports()
+            self._on_ports()
 
     def _set_serves_mesh(self, joined: bool) -> None:
         if joined != self.serves_mesh:
@@ -278,7 +284,7 @@ class EnvoyManager:
                 self._mesh_marker.touch()
             else:
                 self._mesh_marker.unlink(missing_ok=True)
-            self.on_mesh()
+            self._on_mesh()
 
     def _report_problem(self, reason: str, message: str) -> None:
         if message != self._problem:

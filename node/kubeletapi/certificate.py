@@ -38,15 +38,23 @@ Sign = Callable[[node_pb2.RenewRequest], Awaitable[node_pb2.JoinResponse]]  # ra
 class ServingCertificate:
     """Provides the TLS context. `cluster_ca` returns the CAs that sign client certificates. `warn` records an event.
 
-    Attributes:
+    Args:
         on_issued: called whenever the cluster's CA has signed a certificate.
+
+    Attributes:
         problem: why the last request for a certificate failed, or "".
     """
 
     def __init__(
-        self, node: str, cluster_ca: Callable[[], bytes], sign: Sign, warn: Callable[[str], None], clock: Clock
+        self,
+        node: str,
+        cluster_ca: Callable[[], bytes],
+        sign: Sign,
+        warn: Callable[[str], None],
+        clock: Clock,
+        on_issued: Callable[[], None],
     ) -> None:
-        self.on_issued: Callable[[], None] = lambda: None
+        self._on_issued = on_issued
         self._node = node
         self._cluster_ca = cluster_ca
         self._sign = sign
@@ -96,7 +104,7 @@ class ServingCertificate:
         self._key, self._certificate, self._signed_with_ca = key, response.certificate_pem, ca
         self._context, self.problem = None, ""
         log.info("the kubelet API has a new serving certificate")
-        self.on_issued()
+        self._on_issued()
 
 
 def _self_signed(key_pem: bytes, node: str, now: dt.datetime) -> bytes:

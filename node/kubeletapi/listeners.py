@@ -22,7 +22,7 @@ from steersman_common.transport import httpserver
 
 if TYPE_CHECKING:
     from node.agent.parts import Parts
-    from node.kubeletapi.server import ServeImages
+    from node.runtime.images.sharing import Sharing
     from steersman.types import Pod
 
 log = logging.getLogger("node")
@@ -71,7 +71,7 @@ class Listeners:
             log.warning("%s", self._problems[-1])
             return None
 
-    async def run(self, parts: Parts, cluster_ca: Callable[[], bytes], images: ServeImages | None = None) -> None:
+    async def run(self, parts: Parts, cluster_ca: Callable[[], bytes], images: Sharing | None = None) -> None:
         """Serve until cancelled."""
         for problem in self._problems:
             parts.events.lasting("PortUnavailable", problem, lambda: True)  # ports are opened only at the start

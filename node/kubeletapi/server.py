@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from functools import partial
 from ipaddress import ip_address
 from typing import Final
@@ -14,6 +14,7 @@ from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
 from node.runtime.images import peers
+from node.runtime.images.sharing import Sharing
 from steersman_common.transport import httpserver
 from steersman_common.transport.httpserver import NOT_FOUND, PLAIN, Request, Response
 
@@ -23,11 +24,8 @@ READ_ONLY: Final = Response(
 )
 
 
-ServeImages = Callable[[str], Awaitable[Response]]  # answers another node's query
-
-
 async def run(
-    listener: socket.socket, parts: Parts, cluster_ca: Callable[[], bytes], images: ServeImages | None = None
+    listener: socket.socket, parts: Parts, cluster_ca: Callable[[], bytes], images: Sharing | None = None
 ) -> None:
     """Serve the API and keep its certificate valid, until cancelled."""
 
@@ -35,23 +33,26 @@ async def run(
         problem = certificate.problem
         parts.events.lasting("ServingCertificateNotIssued", message, lambda: certificate.problem == problem)
 
-    certificate: ServingCertificate = ServingCertificate(
-        parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.control.cluster_clock
-    )
     host, port = listener.getsockname()[:2]
-    if images is not None and (ip_address(host).is_unspecified or host == parts.config.address):
-        certificate.on_issued = partial(parts.image_tracker.serve_at, port)
+
+    def offer_images() -> None:
+        if images is not None and (ip_address(host).is_unspecified or host == parts.config.address):
+            parts.image_tracker.serve_at(port, images.content_keys)
+
+    certificate: ServingCertificate = ServingCertificate(
+        parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.control.cluster_clock, offer_images
+    )
     access = AccessControl(parts.leader.kubelet_access, parts.clock)
     async with asyncio.TaskGroup() as group:
         group.create_task(certificate.run(parts.control))
         await httpserver.serve(listener, partial(_handle, access, parts.pages, images), certificate.context)
 
 
-async def _handle(access: AccessControl, pages: Pages, images: ServeImages | None, request: Request) -> Response:
+async def _handle(access: AccessControl, pages: Pages, images: Sharing | None, request: Request) -> Response:
     if (refusal := await access.refusal(request)) is not None:
         return refusal
     if request.method not in ("GET", "HEAD"):
         return READ_ONLY
     if request.path == peers.PATH and images is not None:
-        return await images(request.query)
+        return await images.serve(request.query)
     return await pages.page(request.path, request.query) if request.path in PATHS else NOT_FOUND

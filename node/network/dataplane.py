@@ -13,6 +13,7 @@ from functools import partial
 
 from node.controlplane.leadercalls import LeaderCalls
 from node.envoy.manager import EnvoyManager
+from node.envoy.mesh import Member
 from node.host.isolation import Sleep
 from node.network import hostipv6
 from node.network.addresses import AddressBook
@@ -64,6 +65,9 @@ class DataPlane:
             config.sandboxes_dir,
             partial(events.about, warning=True),
             config.envoy_path,
+            member=self._mesh_member,
+            on_mesh=self._envoy_toggled_mesh,
+            on_ports=self._sync_rules,
         )
         own_addresses = config.address, config.registration.external_ip
         self.balancers = NodeBalancers(own_addresses, assignments, self._ports_in_use_changed, clock, sleep)
@@ -94,9 +98,6 @@ class DataPlane:
             clock=clock,
             changed=self.envoy.outdated,
         )
-        self.envoy.member = self.mesh.member
-        self.envoy.on_mesh = self._envoy_toggled_mesh
-        self.envoy.on_ports = self._sync_rules
 
     async def restore(self, *, knows_cluster: bool) -> None:
         """Restore the previous agent's network. `knows_cluster` means that nodes and Services were found on disk."""
@@ -163,6 +164,9 @@ class DataPlane:
     def _pod_attached(self) -> None:
         if self.mesh.modes():  # Envoy finds a client's certificate by its address, which is known only now
             self.envoy.outdated()
+
+    def _mesh_member(self) -> Member | None:
+        return self.mesh.member()
 
     def _envoy_toggled_mesh(self) -> None:
         self.network.outdated()

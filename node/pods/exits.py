@@ -14,12 +14,12 @@ log = logging.getLogger(__name__)
 class ExitWatch:
     """Stores each exit until its container is forgotten, so that a worker that starts waiting late still gets it."""
 
-    def __init__(self, runtime: Runtime) -> None:
+    def __init__(self, runtime: Runtime, on_connection: Callable[[bool], None]) -> None:
         self._runtime = runtime
         self._ended: dict[str, Exit] = {}
         self._waiting: dict[str, asyncio.Future[Exit]] = {}
         self.connected = True
-        self.on_connection: Callable[[bool], None] = lambda _connected: None
+        self._on_connection = on_connection
 
     async def start(self) -> AsyncIterator[RuntimeEvent]:
         """Subscribe, then record what has already ended; return the stream for `follow`."""
@@ -41,7 +41,7 @@ class ExitWatch:
                     "the container runtime %s",
                     "is responding again" if event.connected else "is not responding",
                 )
-                self.on_connection(event.connected)
+                self._on_connection(event.connected)
 
     def _record_exit(self, container: Container) -> None:
         if container.exit is None or container.id in self._ended:

@@ -99,13 +99,13 @@ class Difference:
 class Assignments:
     """The objects by kind and "namespace/name", and the JSON documents of the pods (for their records)."""
 
-    def __init__(self) -> None:
+    def __init__(self, keep: SaveObject = lambda _kind, _key, _document: None) -> None:
         self.objects: dict[str, dict[str, Any]] = {kind: {} for kind in KINDS}
         self.documents: dict[str, bytes] = {}
         self.revision = 0
         self.synced = False  # whether the state is complete as of some point in this session or an earlier one
         self._arrived: dict[str, set[str]] | None = None
-        self.keep: SaveObject = lambda _kind, _key, _document: None  # saves all objects except pods for the next agent
+        self._keep = keep  # saves all objects except pods for the next agent
 
     @property
     def pods(self) -> dict[str, Pod]:
@@ -179,7 +179,7 @@ class Assignments:
                 if message.kind == "Pod":
                     self.documents[key] = message.json
                 else:
-                    self.keep(message.kind, key, message.json)
+                    self._keep(message.kind, key, message.json)
             difference.note(message.kind, key)
         self.revision = max(self.revision, changes.revision)
         if changes.synced and self._arrived is not None:
@@ -209,7 +209,7 @@ class Assignments:
         if kind == "Pod":
             self.documents.pop(key, None)
         else:
-            self.keep(kind, key, None)
+            self._keep(kind, key, None)
 
     def naming(self, difference: Difference) -> list[Pod]:
         """Return the pods that refer to a changed ConfigMap, Secret or claim.

@@ -55,7 +55,6 @@ class StatusUpdater:
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
         self._runtime_lost_at = -math.inf
         self._runtime_lost = asyncio.Event()
-        host.exits.on_connection = self._runtime_connection_changed
 
     @property
     def started(self) -> bool:
@@ -123,7 +122,8 @@ class StatusUpdater:
                 await self._host.sleep(left_s)
             self.update()
 
-    def _runtime_connection_changed(self, connected: bool) -> None:
+    def runtime_connection_changed(self, connected: bool) -> None:
+        """Report a runtime that is back at once, and one that is gone after a grace period."""
         if connected:
             self.update()
         else:

@@ -45,8 +45,6 @@ class _TooSlowError(Exception):
 class Tracker(Protocol):
     """The leader's record of which node has what. Implemented by `node.controlplane.imagetracker`."""
 
-    keys: Callable[[], set[int]]
-
     def offer(self) -> None: ...
     async def find(self, key: int, avoid: Collection[str]) -> ImageSource | None: ...
 

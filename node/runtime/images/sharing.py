@@ -37,7 +37,6 @@ class Sharing:
         self._held: dict[int, str] = {}  # digests by key
         self._pulls: set[SharedPull] = set()
         self._uploads = 0
-        tracker.keys = self._keys
 
     def hold(self, images: Iterable[Image]) -> None:
         """Offer these images, and no others."""
@@ -58,7 +57,8 @@ class Sharing:
         self._pulls.discard(pull)
         self._tracker.offer()
 
-    def _keys(self) -> set[int]:
+    def content_keys(self) -> set[int]:
+        """Return the keys of the content that this node has or is downloading."""
         pulling = (key for pull in self._pulls for key, each in pull.transfers.copy().items() if each.is_expected)
         return {*self._held, *pulling}
 

@@ -47,8 +47,6 @@ REPUBLISH_S: Final = 60.0  # the interval for drivers that set requiresRepublish
 class Reporter(Protocol):
     """The part of `node.controlplane.reporter.Reporter` that CSI needs."""
 
-    on_node_acknowledged: Callable[[bytes], None]
-
     def drivers_changed(self, drivers: node_pb2.CSIDrivers) -> None: ...
     def expansion_changed(self, progress: node_pb2.GrownClaim | node_pb2.ClaimExpansion) -> None: ...
 
@@ -60,8 +58,6 @@ class CSIManager:
         kubelet: the directory that drivers know as /var/lib/kubelet.
         csi_drivers: the CSIDriver objects, by name.
         status_changed: reports the node's status if it has changed.
-
-    Attributes:
         on_drivers_changed: called when a driver appears or disappears, so that waiting pods can retry.
     """
 
@@ -78,6 +74,8 @@ class CSIManager:
         status_changed: Callable[[], None],
         in_thread: InThread,
         sleep: Sleep,
+        *,
+        on_drivers_changed: Callable[[], None],
     ) -> None:
         self.node = node
         self._reporter = reporter
@@ -94,10 +92,9 @@ class CSIManager:
         self._reported: set[str] = set()  # the volumes in the newest status
         self._status_changed = threading.Condition()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self.on_drivers_changed: Callable[[], None] = lambda: None
+        self._on_drivers_changed = on_drivers_changed
         self.plugin = CSIPlugin(kubelet, self._drivers, self._records, self)
         self.unstager = Unstager(self.plugin.teardown, self._records, events, in_thread, sleep)
-        reporter.on_node_acknowledged = self.status_stored
 
     def start(self) -> None:
         """Note the event loop, through which the threads that set up volumes reach the control plane."""
@@ -145,7 +142,7 @@ class CSIManager:
     def _drivers_changed(self) -> None:
         self.report()
         self.unstager.wake()
-        self.on_drivers_changed()
+        self._on_drivers_changed()
 
     def report(self) -> None:
         """Report the drivers, once the initial discovery is complete."""

@@ -259,6 +259,7 @@ class Host:
             enrolment.connect,
             plane.clock,
             plane.entropy,
+            save_members=enrolment.save_members,
         )
         self.task = asyncio.ensure_future(self.agent.run())
 

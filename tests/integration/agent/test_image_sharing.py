@@ -66,9 +66,7 @@ class Machine:
         await self.load_images()
         stack.push_async_callback(self.images.close)
         parts = self.host.agent.parts
-        self.serving = asyncio.ensure_future(
-            server.run(self.listener, parts, self.host.enrolment.cluster_ca, self._serve)
-        )
+        self.serving = asyncio.ensure_future(server.run(self.listener, parts, self.host.enrolment.cluster_ca, self))
         stack.push_async_callback(self.stop_serving)
         labels = {"metadata": {"labels": {CONTROL_PLANE_LABEL: ""}}}  # it shares its address with the member
         await eventually(lambda: self.plane.client.patch(Node, self.name, labels))
@@ -85,7 +83,10 @@ class Machine:
         await asyncio.wait([self.serving])
         self.listener.close()
 
-    async def _serve(self, query):
+    def content_keys(self):
+        return self.sharing.content_keys()
+
+    async def serve(self, query):
         response = self.tamper(await self.sharing.serve(query))
         self.statuses.append(response.status)
         return response

@@ -322,7 +322,7 @@ async def test_a_status_that_first_travels_in_hello_is_acknowledged(plane: Any, 
     """CSI mounts wait for that acknowledgement."""
     parts, confirmed = host.agent.parts, []
     await until(lambda: parts.control.connected and parts.reporter.is_idle())
-    parts.reporter.on_node_acknowledged = confirmed.append
+    parts.csi.status_stored = confirmed.append
     parts.status._volumes_in_use = lambda: ["kubernetes.io/csi/driver^volume"]
     host.agent.hello()
     assert not parts.reporter.is_idle()

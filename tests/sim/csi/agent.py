@@ -71,7 +71,12 @@ class Agent:
         self._acks: deque[node_pb2.StatusAck] = deque()
         self._reported: list[str] | None = None
         self._timer = asyncio.Event()
-        self._reporter = Reporter(self._send, Mock(), next_turn)
+        self._reporter = Reporter(
+            self._send,
+            Mock(),
+            next_turn,
+            on_node_acknowledged=lambda status: self._manager.status_stored(status),  # noqa: PLW0108 - the manager is built next
+        )
         self._manager = CSIManager(
             self.name,
             self.root / "kubelet",
@@ -84,6 +89,7 @@ class Agent:
             self._update_status,
             self._in_thread,
             lambda _seconds: self._timer.wait(),
+            on_drivers_changed=Mock(),
         )
         self._manager.start()
         self._volumes = Volumes(self.root / "pods", [self._manager.plugin])

@@ -144,7 +144,7 @@ class Node:
         self.assignments = Assignments()
         self.addresses = AddressBook()
         self.addresses.serve(self.pod_cidr)
-        self.exits = ExitWatch(self.runtime)
+        self.exits = ExitWatch(self.runtime, lambda _connected: None)
         clock = self.time.clock
         self.host = PodHost(
             node=NodeFacts("node-1", "172.29.0.101", 8 << 30, {"cpu": "2", "memory": "8Gi"}, self.root / "logs"),

@@ -177,6 +177,7 @@ class Node:
             lambda _: Unreachable(),  # type: ignore[arg-type, return-value]
             self.clock,
             SeededEntropy(1),
+            save_members=lambda _: None,
             sleep=fast_sleep,
         )
         host = self.agent.parts.pod_host

@@ -32,7 +32,8 @@ class Desk:
         self.time = time
         self.link = Link()
         self.states: dict[str, bytes] = {}
-        self.reporter = Reporter(self.link.send, NodeMetrics(), time.sleep)
+        self.confirmed: list[bytes] = []
+        self.reporter = Reporter(self.link.send, NodeMetrics(), time.sleep, on_node_acknowledged=self.confirmed.append)
         self.tasks = [
             asyncio.ensure_future(self.reporter.run(self.observe)),
             asyncio.ensure_future(self.reporter.run_events()),
@@ -155,8 +156,7 @@ KINDS = [field.name for field in node_pb2.StatusReport.DESCRIPTOR.fields if fiel
 async def test_the_newest_value_arrives_whenever_the_session_ends(
     desk: Desk, kind: str, values: list[str], moment: str
 ) -> None:
-    confirmed: list[bytes] = []
-    desk.reporter.on_node_acknowledged = confirmed.append
+    confirmed = desk.confirmed
     desk.link.up = moment != "before the change"
     change(desk, kind, values[0])
     await desk.time.advance(0.001 if moment == "before sending" else 2)
@@ -187,8 +187,7 @@ async def test_a_report_that_a_full_store_refused_is_sent_again_after_a_pause(de
 
 
 async def test_a_refused_node_status_is_confirmed_only_after_it_was_sent_again(desk: Desk) -> None:
-    confirmed: list[bytes] = []
-    desk.reporter.on_node_acknowledged = confirmed.append
+    confirmed = desk.confirmed
     change(desk, "node_status_json", "first")
     await desk.time.advance(1)
     denied = ApiError("Forbidden", "a webhook denied the request").to_proto()

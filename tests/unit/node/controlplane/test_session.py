@@ -84,6 +84,12 @@ class RecordingHandler:
     def hello(self) -> node_pb2.Hello:
         return node_pb2.Hello()
 
+    def check_cluster(self, _cluster_uid: str) -> None:
+        pass
+
+    def revoked(self) -> None:
+        self.events.append("revoked")
+
     async def welcomed(self, _welcome: node_pb2.Welcome) -> None:
         self.events.append("welcomed")
 
@@ -91,8 +97,16 @@ class RecordingHandler:
         self.events.append("disconnected")
 
 
-def control_plane(members: list[str], channel: Channel) -> ControlPlane:
-    return ControlPlane(members, lambda _: channel, Lease(0.0, 0.0), NodeMetrics(), SystemClock(), SeededEntropy(1))
+def control_plane(members: list[str], channel: Channel, save_members=lambda _: None) -> ControlPlane:
+    return ControlPlane(
+        members,
+        lambda _: channel,
+        Lease(0.0, 0.0),
+        NodeMetrics(),
+        SystemClock(),
+        SeededEntropy(1),
+        save_members=save_members,
+    )
 
 
 async def test_the_agent_reconnects_if_a_session_ends_between_two_writes() -> None:
@@ -136,8 +150,7 @@ def test_an_empty_list_does_not_replace_the_learned_members() -> None:
 def test_learned_members_are_saved_for_the_next_start(tmp_path: Path) -> None:
     enrolment = Enrolment(IdentityFile(tmp_path), ManualClock(), SeededEntropy(1))
     enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
-    plane = control_plane(["old:1", "given:1"], Channel())
-    plane.on_members = enrolment.save_members
+    plane = control_plane(["old:1", "given:1"], Channel(), enrolment.save_members)
     plane.learn(["new:1", "newer:1"])
     plane.learn([])
     assert IdentityFile(tmp_path).load().members == ("new:1", "newer:1")

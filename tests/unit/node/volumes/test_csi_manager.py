@@ -27,7 +27,18 @@ async def test_an_expansion_on_the_node_ends_with_an_event_about_the_claim(tmp_p
     reporter, documents = Mock(), list[bytes]()
     events = EventRecorder("node-1", ManualClock(), documents.append)
     manager = CSIManager(
-        "node-1", tmp_path, tmp_path, "boot", reporter, events, {}, Mock(), Mock(), in_thread, asyncio.sleep
+        "node-1",
+        tmp_path,
+        tmp_path,
+        "boot",
+        reporter,
+        events,
+        {},
+        Mock(),
+        Mock(),
+        in_thread,
+        asyncio.sleep,
+        on_drivers_changed=Mock(),
     )
     manager.start()
     claim = PersistentVolumeClaim.from_dict({"metadata": {"namespace": "shop", "name": "data", "uid": "1"}})
@@ -41,7 +52,20 @@ async def test_an_expansion_on_the_node_ends_with_an_event_about_the_claim(tmp_p
 async def test_a_driver_gets_the_pods_token_for_its_own_audience(tmp_path: Path) -> None:
     token, pod = jwt.encode({"iat": 0, "exp": 600}, "k" * 32), Mock()
     tokens = Mock(get=AsyncMock(side_effect=[token, TokenError("forbidden")]))
-    manager = CSIManager("n", tmp_path, tmp_path, "boot", Mock(), Mock(), {}, tokens, Mock(), in_thread, asyncio.sleep)
+    manager = CSIManager(
+        "n",
+        tmp_path,
+        tmp_path,
+        "boot",
+        Mock(),
+        Mock(),
+        {},
+        tokens,
+        Mock(),
+        in_thread,
+        asyncio.sleep,
+        on_drivers_changed=Mock(),
+    )
     manager.start()
     assert await in_thread(manager.token, pod, "vault", 600) == (token, "1970-01-01T00:10:00Z")
     tokens.get.assert_called_once_with(pod, ("vault", 600))
@@ -53,7 +77,20 @@ def restarted(tmp_path: Path, record: VolumeRecord, monkeypatch: pytest.MonkeyPa
     """Return a manager that finds a record of the previous agent, and does not wait for the control plane."""
     monkeypatch.setattr(csi_manager, "CONTROL_PLANE_TIMEOUT_S", 0.0)
     Records(tmp_path / "csi", "boot").save(record)
-    return CSIManager("n", tmp_path, tmp_path, "boot", Mock(), Mock(), {}, Mock(), Mock(), in_thread, asyncio.sleep)
+    return CSIManager(
+        "n",
+        tmp_path,
+        tmp_path,
+        "boot",
+        Mock(),
+        Mock(),
+        {},
+        Mock(),
+        Mock(),
+        in_thread,
+        asyncio.sleep,
+        on_drivers_changed=Mock(),
+    )
 
 
 @pytest.mark.parametrize("staged", ["", "begun", "done"])
