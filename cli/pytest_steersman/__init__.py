@@ -34,6 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("steersman_manifests", "Files and directories to install in the cluster, such as CRDs.", type="args")
     parser.addini("steersman_nodes", "Number of simulated nodes.", default="1")
     parser.addini("steersman_system_pod", "Run a simulated pod in kube-system.", type="bool", default=False)
+    parser.addini("steersman_probe_delays", "Let simulated probes wait for their delays.", type="bool", default=False)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -118,7 +119,10 @@ def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
     if not nodes.isdecimal():
         raise ValueError(f"steersman_nodes must be a number, not {nodes!r}")
     return testing.local_cluster(
-        nodes=int(nodes), manifests=manifests, system_pod=config.getini("steersman_system_pod")
+        nodes=int(nodes),
+        manifests=manifests,
+        system_pod=config.getini("steersman_system_pod"),
+        probe_delays=config.getini("steersman_probe_delays"),
     )
 
 

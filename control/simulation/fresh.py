@@ -14,7 +14,7 @@ from control.api.simulations import Settings, Start
 from control.ca.certificates import CertificateAuthority
 from control.controllers.nodes import nodelease
 from control.member import bootstrap
-from control.simulation.pods.checks import CheckingHost
+from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.session import Simulation
 from steersman._timeouts import TICK_S
 from steersman.clock import ManualClock

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_network
@@ -21,8 +21,8 @@ import msgspec
 
 from control.api.context import ApiContext
 from control.sessions.podstatus import agent_options, final_status, merged_status
-from control.simulation.pods.checks import CHECKED_KINDS
-from control.simulation.pods.host import Host
+from control.simulation.pods.checkinghost import CHECKED_KINDS
+from control.simulation.pods.host import Host, NodeUse
 from control.simulation.pods.pod import SimulatedPod, record_events
 from control.views.kinds import NODE_NOT_READY, Pod
 from steersman import ApiError, AsyncClient, Cache
@@ -31,6 +31,7 @@ from steersman.document import Document
 from steersman.types import Node, PartialObject, core
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.phase import FINISHED
 
 log = logging.getLogger(__name__)
 
@@ -50,10 +51,11 @@ class Placed:
 
 @dataclass(slots=True)
 class Placements:
-    """All simulated pods by key, and the number of addresses that each node has handed out."""
+    """All simulated pods by key, and each node's resources and number of addresses handed out."""
 
     pods: dict[str, Placed] = field(default_factory=dict)
     addresses: dict[str, int] = field(default_factory=dict)
+    nodes: dict[str, NodeUse] = field(default_factory=dict)
 
 
 class _Write(NamedTuple):
@@ -107,7 +109,7 @@ class Kubelets:
 
         def changed(_old: PartialObject | None, new: PartialObject | None) -> None:
             if new is not None:
-                self.wake(new.namespace)
+                self.wake(new.namespace, waiting_only=not new.namespace)
 
         async with asyncio.TaskGroup() as group:
             for kind in CHECKED_KINDS:
@@ -115,9 +117,11 @@ class Kubelets:
                 cache.subscribe(changed)
                 group.create_task(cache.run())
 
-    def wake(self, namespace: str = "") -> None:
-        """Check the pods of one namespace again, or of all."""
+    def wake(self, namespace: str = "", *, waiting_only: bool = False) -> None:
+        """Check the pods of one namespace again, or of all. With `waiting_only`, check those without a sandbox."""
         for key, placed in self.placements.pods.items():
+            if waiting_only and placed.pod.local.sandbox_ready:
+                continue
             if namespace in ("", placed.pod.local.namespace):
                 self._dirty.add(key)
         self._changed.set()
@@ -174,11 +178,30 @@ class Kubelets:
     async def act(self, *keys: str) -> None:
         """Take one step for each of these pods, and write the results."""
         async with self.acting:
+            self._release_ended(keys)
             for start in range(0, len(keys), BATCH_PODS):
                 writes = [write for key in keys[start : start + BATCH_PODS] if (write := self._advance(key))]
                 await self._write(writes)
+            self._wake_resized()
             self._progress.set()
             self._progress = asyncio.Event()
+
+    def _release_ended(self, keys: Iterable[str]) -> None:
+        """Free what ended pods hold before any new pod is admitted, whatever the order of their keys."""
+        for key in keys:
+            if (placed := self.placements.pods.get(key)) is None:
+                continue
+            document = self._context.find("Pod", *key.split("/")) or {"metadata": {}}
+            metadata = document["metadata"]
+            if metadata.get("uid") != placed.pod.local.uid or document["status"].get("phase") in FINISHED:
+                placed.pod.release()
+            elif "deletionTimestamp" in metadata:
+                self.placements.nodes[placed.node].ports.release(metadata["uid"])
+
+    def _wake_resized(self) -> None:
+        for node in self.placements.nodes.values():
+            while node.resized:
+                self._retry(node.resized.pop())
 
     def _advance(self, key: str) -> _Write | None:
         """Advance a pod, and return the write that reports it."""
@@ -187,7 +210,7 @@ class Kubelets:
         pod = core.Pod.from_dict(document) if document is not None else None
         placed = self.placements.pods.get(key)
         if placed is not None and (pod is None or pod.uid != placed.pod.local.uid):
-            del self.placements.pods[key]
+            self.placements.pods.pop(key).pod.release()
             placed = None
         if document is None or pod is None or not pod.spec.node_name:
             return None
@@ -229,7 +252,8 @@ class Kubelets:
         node_name = pod.spec.node_name
         node = Node.from_dict(self._context.find("Node", "", node_name) or {})
         ip = pod.status.pod_ip or self._free_address(node_name, node.spec.pod_cidr)
-        return Placed(SimulatedPod(pod, self.host, ip=ip, host_ip=node.internal_ip), node_name)
+        use = self.placements.nodes.setdefault(node_name, NodeUse())
+        return Placed(SimulatedPod(pod, self.host, ip=ip, host_ip=node.internal_ip, node=use), node_name)
 
     def _free_address(self, node: str, pod_cidr: str) -> str:
         """Return the next address of a node's range, in rotation. Its first address is the gateway's."""
@@ -283,6 +307,8 @@ class Kubelets:
 
 def _is_only_progress(old: Pod, new: Pod) -> bool:
     """Whether a change is a status report that needs no reaction. Most changes are the nodes' own reports."""
+    if new.finished and not old.finished:  # a test may have written that, and the pod's resources are free
+        return False
     if new.deleting or new.spec.readiness_gates or _is_marked_unknown(new):
         return False
     before, after = old.metadata, new.metadata

@@ -6,13 +6,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from control.api.context import ApiContext
-from control.simulation.pods.checks import CheckingHost
+from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.pods.host import Behavior
 from control.testcluster import rules
 from control.testcluster.rules import SIMULATE, TASK_S, Rule
 from steersman.types.core import Container, Pod
-from steersman_common.images import reference
-from steersman_common.kubelet.state import Waiting
+from steersman_common.kubelet.obstacles import Obstacle, Step
 
 ALL_NAMESPACES: Final = "*"
 HELM_HOOK: Final = "helm.sh/hook"
@@ -53,14 +52,10 @@ class SteeredHost(CheckingHost):
             return default
         return rules.apply(default, [rule for rule in candidates if rule.selects(pod, container, run)])
 
-    def start_problem(self, pod: Pod, container: Container) -> Waiting | None:
-        try:
-            reference.parse(container.image)
-        except reference.ImageNameError as error:
-            return Waiting("InvalidImageName", str(error))
+    def container_obstacle(self, pod: Pod, container: Container, pod_ip: str) -> Obstacle | None:
         if problem := self.warning(pod):
-            return Waiting("CreateContainerConfigError", problem)
-        return super().start_problem(pod, container)
+            return Obstacle(Step.CONTAINERS, "CreateContainerConfigError", problem, container.name)
+        return super().container_obstacle(pod, container, pod_ip)
 
     def warning(self, pod: Pod) -> str:
         try:

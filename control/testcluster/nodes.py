@@ -78,6 +78,7 @@ class Nodes:
         self._context = context = member.context
         self._client = member.client
         self._host = SteeredHost(context)
+        self._host.delays_probes = settings.probe_delays
         self._kubelets = Kubelets(context, member.client, self._host)
         self._kubelets.detailed = True
         self._nodes = Cache(member.client, Node)

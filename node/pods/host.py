@@ -14,13 +14,10 @@ from net.dns.resolvconf import ResolvConf
 from node.devices.allocator import DeviceAllocator
 from node.host.isolation import InThread, in_thread
 from node.metrics import NodeMetrics
-from node.pods.allocations import Allocations
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.exits import ExitWatch
-from node.pods.hostports import HostPorts
 from node.pods.owners import Owners
-from node.pods.rejections import Rejections
 from node.podspec.surroundings import Surroundings
 from node.runtime.interface import Runtime
 from node.runtime.oci import apparmor, selinux
@@ -29,7 +26,10 @@ from node.state.tokens import ServiceAccountTokens
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort
+from steersman_common.kubelet.allocations import Allocations
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.hostports import HostPorts
+from steersman_common.kubelet.rejections import Rejections
 from steersman_common.newdefaults import KUBELET_RULES, is_on
 
 

@@ -19,6 +19,7 @@ from node.pods.spec import resolved_probes
 from node.runtime import interface as rt
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.phase import is_sidecar
+from steersman_common.kubelet.probeports import unknown_result
 from steersman_common.kubelet.state import GracePeriod, Running, StopProgress
 from steersman_common.newdefaults import KUBELET_RULES
 from steersman_common.process.cancellation import cancel_and_wait
@@ -164,9 +165,10 @@ class RunningInstance:
         metrics.of_containers.count(key, kind, outcome.name, seconds)
         if outcome.ok and not outcome.warning:
             return
-        reason, verdict = ("ProbeWarning", "warning") if outcome.ok else ("Unhealthy", "failed")
         if outcome.unknown:
-            verdict = "errored and resulted in unknown state"
+            self._warn("Unhealthy", unknown_result(kind, outcome.message))
+            return
+        reason, verdict = ("ProbeWarning", "warning") if outcome.ok else ("Unhealthy", "failed")
         self._warn(reason, f"{kind} probe {verdict}: {outcome.message}")
 
     def kill(self, kind: str, grace: float | None) -> None:

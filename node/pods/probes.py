@@ -20,10 +20,10 @@ from steersman.types.core import (
     Container,
     GRPCAction,
     HTTPGetAction,
-    IntOrString,
     LifecycleHandler,
     Probe,
 )
+from steersman_common.kubelet.probeports import port_number
 from steersman_common.network.ipfamilies import host_port
 
 log = logging.getLogger(__name__)
@@ -74,22 +74,6 @@ class Target:
     address: str  # the pod's IP
     fallback: Fallback | None = None
     is_status_enough: bool = False  # in older clusters, an HTTP response need not be complete
-
-
-def port_number(container: Container, port: IntOrString) -> int:
-    """Return a port by number or by the name that the container gives it.
-
-    Raises:
-        ValueError: the container names no such port.
-    """
-    if isinstance(port, int):
-        return port
-    for declared in container.ports:
-        if declared.name == port:
-            return declared.container_port
-    if port.isdigit():
-        return int(port)
-    raise ValueError(f"couldn't find port: {port!r} in container {container.name}")
 
 
 async def check(probe: Probe, target: Target) -> ProbeResult:

@@ -1,9 +1,7 @@
 """Changes a running pod's cpu and memory in place: of its containers (KEP-1287), and of the pod itself (KEP-5419).
 
-    desired, in the pod's spec ─► allocated, when the node has capacity ─► applied, to the cgroups or by a restart
-
-All three states are on disk, so a restarted agent continues the resize. The conditions PodResizePending and
-PodResizeInProgress show the progress.
+`steersman_common.kubelet.resizing` makes the decisions. The desired, allocated and applied resources are all on disk, so a
+restarted agent continues the resize.
 """
 
 from __future__ import annotations
@@ -11,22 +9,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from typing import Any, Protocol
+from typing import Protocol
 
-import msgspec
-
-from node.pods.allocations import DEFERRED, Refusal
 from node.pods.bounds import bounds
 from node.pods.context import PodContext, Spawn, Stopping
 from node.podspec.resources import pod_resources, resources
 from node.runtime import interface as rt
-from steersman import quantity
 from steersman.clock import rfc3339
-from steersman.types.core import Container, Pod, ResourceRequirements
-from steersman_common.kubelet import backoff
-from steersman_common.kubelet.amounts import allocated_pod, amounts
-from steersman_common.kubelet.state import ContainerLocal, ResizeLocal, Running
-from steersman_common.kubelet.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
+from steersman.types.core import Container, Pod
+from steersman_common.kubelet import backoff, resizing
+from steersman_common.kubelet.state import ContainerLocal
+from steersman_common.kubelet.status import RESIZE_IN_PROGRESS
 
 log = logging.getLogger(__name__)
 
@@ -56,30 +49,13 @@ class Resize:
         pod, host = self._pod, self._pod.host
         if pod.stopping:
             return
-        if allocated_pod(pod.desired, pod.local) is pod.desired:
-            if pod.local.resizes.pop(RESIZE_PENDING, None) is not None:  # the request was withdrawn
-                host.allocations.give(pod.pod)
-                pod.changed(urgent=True)
-            return
-        refusal = host.allocations.refusal(pod.desired, host.node.allocatable)
-        if refusal is not None:
-            self._report_refusal(refusal)
-            return
-        pod.local.resizes.pop(RESIZE_PENDING, None)
-        pod.local.allocated, pod.local.allocated_pod_level = amounts(pod.desired), pod.desired.spec.resources
-        pod.follow_document()
-        self._set_condition(RESIZE_IN_PROGRESS, "", "")
-        self._record_event("ResizeStarted", "Pod resize started")
-        host.allocations.give(pod.pod)
-        pod.changed(urgent=True)
-        pod.surroundings_changed()  # downward API files may show the resources
-
-    def _report_refusal(self, refusal: Refusal) -> None:
-        pod = self._pod
-        if refusal.reason == DEFERRED:
-            pod.host.allocations.wait(pod.desired, self.decide)
-        if self._set_condition(RESIZE_PENDING, refusal.reason, refusal.message):
-            self._record_event(f"Resize{refusal.reason}", f"Pod resize {refusal.reason}", refusal.message)
+        now = rfc3339(host.clock.now())
+        decision = resizing.allocate(pod.desired, pod.local, host.allocations, host.node.allocatable, now, self.decide)
+        self._record_event(decision.event)
+        if decision.is_allocated:
+            pod.follow_document()
+            pod.surroundings_changed()  # downward API files may show the resources
+        if decision.has_changed:
             pod.changed(urgent=True)
 
     # --- applying ---
@@ -99,15 +75,7 @@ class Resize:
         )
 
     def _outdated_containers(self) -> list[tuple[Container, ContainerLocal]]:
-        """Return the containers whose resources differ from the pod's allocation."""
-        spec, outdated = self._pod.pod.spec, []
-        for container in (*spec.init_containers, *spec.containers):
-            local = self._pod.local.find(container.name)
-            if local is None or not isinstance(local.state, Running):
-                continue
-            if (local.applied, local.applied_pod_level) != (container.resources, spec.resources):
-                outdated.append((container, local))
-        return outdated
+        return resizing.outdated_containers(self._pod.pod, self._pod.local)
 
     async def _run(self) -> None:
         pod, failures = self._pod, 0
@@ -122,8 +90,9 @@ class Resize:
                     if not isinstance(error, rt.RuntimeFailure):
                         log.exception("pod %s could not be resized", pod.pod.key)
                     failures += 1
-                    if self._set_condition(RESIZE_IN_PROGRESS, "Error", str(error)):
-                        self._record_event("ResizeError", "Pod resize error", str(error))
+                    now = rfc3339(pod.host.clock.now())
+                    if resizing.set_condition(pod.desired, pod.local, RESIZE_IN_PROGRESS, now, "Error", str(error)):
+                        self._record_event(resizing.event(pod.desired, "Error", "error", str(error)))
                         pod.changed(urgent=True)
                     await pod.pause(backoff.retry_delay(failures))
                 else:
@@ -136,8 +105,8 @@ class Resize:
         await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))
         allocated, complete = pod.pod, True
         for container, local in self._outdated_containers():
-            if _needs_restart(container, allocated.spec.resources, local):
-                pod.renew(container.name, f"Container {container.name} resize requires restart")
+            if resizing.needs_restart(container, allocated.spec.resources, local):
+                pod.renew(container.name, resizing.restart_message(container))
                 complete = False
                 continue
             try:
@@ -156,49 +125,9 @@ class Resize:
         pod = self._pod
         if self._outdated_containers() or pod.local.applied_pod_level != pod.pod.spec.resources:
             return  # its allocation changed meanwhile
-        if pod.local.resizes.pop(RESIZE_IN_PROGRESS, None) is not None:
-            self._record_event("ResizeCompleted", "Pod resize completed")
+        self._record_event(resizing.finish(pod.desired, pod.local))
         pod.changed(urgent=True)
 
-    # --- reporting ---
-
-    def _set_condition(self, kind: str, reason: str, message: str) -> bool:
-        """Set a condition; return whether it changed."""
-        previous, generation = self._pod.local.resizes.get(kind), self._pod.desired.metadata.generation
-        since = previous.since if previous is not None else rfc3339(self._pod.host.clock.now())
-        new = self._pod.local.resizes[kind] = ResizeLocal(reason, message, generation, since)
-        return new != previous
-
-    def _record_event(self, reason: str, title: str, error: str = "") -> None:
-        """Record an event that lists the pod's resources, in the kubelet's format."""
-        pod = self._pod.desired
-        summary: dict[str, Any] = {
-            key: [{"name": container.name, "resources": container.resources.to_dict()} for container in containers]
-            for key, containers in (("initContainers", pod.spec.init_containers), ("containers", pod.spec.containers))
-            if containers
-        }
-        if pod_level := pod.spec.resources.to_dict():
-            summary["resources"] = pod_level
-        summary["generation"] = pod.metadata.generation
-        if error:
-            summary["error"] = error
-        text = f"{title}: {msgspec.json.encode(summary).decode()}"
-        self._pod.host.events.pod(pod, reason, text, warning=bool(error))
-
-
-def _needs_restart(container: Container, pod_level: ResourceRequirements, local: ContainerLocal) -> bool:
-    """Whether a container's resize policy requires a restart. A limit that it inherits from the pod counts too."""
-    if local.applied is None:
-        return False
-    before, now = local.applied, container.resources
-    old_limits = {**(local.applied_pod_level or pod_level).limits, **before.limits}
-    changed = {
-        name
-        for name in ("cpu", "memory")
-        for old, new in ((old_limits, {**pod_level.limits, **now.limits}), (before.requests, now.requests))
-        if quantity.parse(old.get(name, "0")) != quantity.parse(new.get(name, "0"))
-    }
-    return any(
-        policy.restart_policy == "RestartContainer" and policy.resource_name in changed
-        for policy in container.resize_policy
-    )
+    def _record_event(self, event: resizing.ResizeEvent | None) -> None:
+        if event is not None:
+            self._pod.host.events.pod(self._pod.desired, event.reason, event.message, warning=event.warning)

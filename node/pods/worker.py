@@ -46,6 +46,7 @@ from steersman_common.annotations import EVENT_CAUSE
 from steersman_common.kubelet import backoff
 from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.phase import has_finished, outcome
+from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.kubelet.state import ContainerLocal, GracePeriod, PodLocal
 from steersman_common.kubelet.status import REJECTED, pod_status
@@ -57,7 +58,6 @@ T = TypeVar("T")
 
 VOLUME_WAIT_S = 20.0  # how long a pod waits for a volume before a FailedMount event is recorded
 ATTACH_LIMIT_WAIT_S = 120.0  # how long a new pod waits for other volumes to be detached, as in the kubelet
-READMISSION_S = 2.0  # how often admission is retried while a pod's rejection is delayed
 TEARDOWN_RETRY_S = 1.0  # the delay between attempts to stop or clean up a pod, for example while containerd is down
 
 
@@ -304,7 +304,7 @@ class PodWorker:
         host, now = self.host, self.host.clock.monotonic
         rejection = admission.rejection(host, self.pod, adopted=self._adopted, started=self.local.sandbox_ready)
         if rejection and (delay_s := host.rejections.count(self.pod, rejection[0], now())):
-            message = f"Back-off {delay_s:g}s before rejecting another pod: {rejection[1]}"
+            message = back_off_message(delay_s, rejection[1])
             host.events.pod(self.pod, "BackOff", message, warning=True, annotations={EVENT_CAUSE: rejection[1]})
             deadline = now() + delay_s
             with suppress(Stopping):

@@ -60,11 +60,6 @@ def larger(left: Resources, right: Resources) -> Resources:
     )
 
 
-def pod_requests(pod: Pod) -> dict[str, int]:
-    """Return the pod's requests of the resources that can be resized."""
-    return {name: pod_request(pod, name) for name in ("cpu", "memory")}
-
-
 def pod_request(pod: Pod, resource: str) -> int:
     """Return the pod's total request, in millicores or bytes."""
     return as_integers(total_requests(pod)).get(resource, 0)

@@ -17,8 +17,9 @@ from typing import Final
 
 from node.host.isolation import InThread, Sleep
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import claims, diskimage, disks, inventory, provisioned, shared
+from node.volumes import diskimage, disks, inventory, provisioned, shared
 from steersman.v1 import node_pb2
+from steersman_common.kubelet.claims import nodes_of
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes import local
 from steersman_common.volumes.trash import RESTORED_FROM
@@ -173,7 +174,7 @@ class VolumeMonitor:
 
     async def check(self, volume: PersistentVolume) -> None:
         """Report a volume's state if it has changed, and repair the volume if necessary."""
-        if (nodes := claims.nodes_of(volume)) and self._node not in nodes:
+        if (nodes := nodes_of(volume)) and self._node not in nodes:
             return  # the volume has moved, so this node's old copy does not show its state
         self._settled.pop(volume.uid, None)
         try:

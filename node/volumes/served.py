@@ -17,6 +17,7 @@ from node.volumes import claims, kubeletpaths
 from node.volumes.kubeletpaths import KubeletPaths
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod, Volume
+from steersman_common.kubelet.claims import check_mode, check_usable
 from steersman_common.kubelet.sources import ConfigError
 
 
@@ -57,10 +58,10 @@ class ServedVolumes:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
         if not surroundings.is_running and volume.name not in state.volumes:
-            claims.check_usable(pod, surroundings)
+            check_usable(pod, surroundings.claims)
         plugin, use = claims.find(pod, volume, surroundings, self._plugins)
         if not surroundings.resumed:
-            claims.check_mode(use)
+            check_mode(pod, volume.name, is_block=use.is_block)
         with state.lock:
             if state.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")

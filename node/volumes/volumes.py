@@ -29,6 +29,7 @@ from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
 from node.volumes.subpath import bind_host_path, bind_mount, isolate, opened
 from steersman.types.core import Container, Pod, Volume
+from steersman_common.kubelet.claims import mode_mismatch
 from steersman_common.kubelet.payload import group_of, payload
 from steersman_common.kubelet.security import MAX_ID, numeric_id
 from steersman_common.kubelet.sources import ConfigError
@@ -168,7 +169,7 @@ class Volumes:
                 raise _setup_error(volume, error) from error
             source = self.path(pod, volume)
             if self._is_block(pod, volume):
-                raise VolumeError(volume.name, claims.mode_mismatch(volume.name, is_block=True))
+                raise VolumeError(volume.name, mode_mismatch(volume.name, is_block=True))
             if mount.sub_path:
                 source = self._prepare_sub_path(pod, mount)
             mounts.append(
@@ -222,7 +223,7 @@ class Volumes:
         for device in container.volume_devices:
             volume = volumes.get(device.name)
             if volume is None or not self._is_block(pod, volume):
-                raise VolumeError(device.name, claims.mode_mismatch(device.name, is_block=False))
+                raise VolumeError(device.name, mode_mismatch(device.name, is_block=False))
             devices.append(Device(str(self.path(pod, volume)), device.device_path, read_only=_is_read_only(volume)))
         return devices
 

@@ -2211,6 +2211,7 @@ steer test-cluster: {does: command}
 steer test-cluster --filename: {takes: text, repeatable: true}
 steer test-cluster --kustomize: {takes: text}
 steer test-cluster --nodes: {takes: integer range, default: 1}
+steer test-cluster --probe-delays: {takes: nothing}
 steer test-cluster --recursive: {takes: nothing}
 steer test-cluster --system-pod: {takes: nothing}
 steer test-cluster -R: {takes: nothing}

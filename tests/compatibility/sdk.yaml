@@ -511,6 +511,7 @@ steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
+steersman.images.packing.decompressing: (stream)
 steersman.images.packing.unpacked: '(file, allowed=0)'
 steersman.images.reference: module
 steersman.images.reference.DEFAULT_DOMAIN: value
@@ -970,7 +971,7 @@ steersman.testing.SimulatedCluster.pause: (seconds)
 steersman.testing.SimulatedCluster.settle: ()
 steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
 steersman.testing.existing_cluster: '(path=None, name='''', *, manifests=())'
-steersman.testing.local_cluster: '(*, nodes=1, manifests=(), system_pod=False)'
+steersman.testing.local_cluster: '(*, nodes=1, manifests=(), system_pod=False, probe_delays=False)'
 steersman.testing.read_frame: steersman.frames.read_frame
 steersman.testing.renamed_names: steersman.deprecation.renamed_names
 steersman.testing.simulated_cluster: '(*, nodes=3, policies=(), controllers=())'

@@ -44,6 +44,7 @@ class NodeState:
     cluster_domain: str = "cluster.local"
     runtime_classes: Collection[str] = ()
     waits_for_features: bool = True  # whether the cluster has the default `wait-for-unsupported-features`
+    os: str = NODE_OS
 
 
 class NodeLabels(KubeObject, frozen=True):
@@ -66,7 +67,7 @@ def rejection(pod: Pod, node: NodeState, *, kubelet_rules: bool) -> Rejection | 
     """Return why a node rejects a new pod, or None."""
     if message := sysctls.forbidden(pod, node.allowed_unsafe_sysctls):
         return Rejection(SYSCTL_FORBIDDEN, message)
-    if wrong_os := os_rejection(pod):
+    if wrong_os := os_rejection(pod, node.os):
         return wrong_os
     if node.apparmor_problem and needs_apparmor(pod):
         return Rejection("AppArmor", f"Cannot enforce AppArmor: {node.apparmor_problem}")
@@ -132,14 +133,14 @@ def needs_apparmor(pod: Pod) -> bool:
     return any(context.apparmor != "Unconfined" for context in security_contexts(pod))
 
 
-def os_rejection(pod: Pod) -> Rejection | None:
+def os_rejection(pod: Pod, node_os: str = NODE_OS) -> Rejection | None:
     """Reason and message, if the pod is for another operating system."""
-    if pod.metadata.labels.get(OS_LABEL, NODE_OS) != NODE_OS:
+    if pod.metadata.labels.get(OS_LABEL, node_os) != node_os:
         return Rejection(
             "PodOSSelectorNodeLabelDoesNotMatch",
             f"Failed to admit pod as the `{OS_LABEL}` label doesn't match node label",
         )
-    if pod.spec.os is not None and pod.spec.os.name != NODE_OS:
+    if pod.spec.os is not None and pod.spec.os.name != node_os:
         return Rejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
     return None
 

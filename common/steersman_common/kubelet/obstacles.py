@@ -1,10 +1,10 @@
 """Decides from the objects alone whether a pod can start on a node. Pure.
 
 `find_obstacle` follows the agent's steps, and returns the first thing that stops the pod. The agent asks it before the
-first three steps. In the other two it needs the results, so it calls `payload` and `resolve` itself, and reports the
-same errors.
+first three steps. In the others it needs the results, so it calls `claims`, `payload`, `resolve` and `probeports` itself,
+and reports the same errors. Simulated nodes ask it about every step.
 
-Images, claims and the host's files can still stop a pod that has no obstacle.
+Images, storage drivers and the host's files can still stop a pod that has no obstacle.
 """
 
 from __future__ import annotations
@@ -12,21 +12,21 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from typing import Any, Final
+from typing import Any
 
 from steersman.types.core import Container, Pod
 from steersman_common.images import namespaces
 from steersman_common.images.reference import ImageNameError
 from steersman_common.kubelet import hostnames
 from steersman_common.kubelet.admission import NodeState, rejection
+from steersman_common.kubelet.claims import Storage, check_volume
 from steersman_common.kubelet.payload import payload
-from steersman_common.kubelet.resolution import NodeInputs, resolve
+from steersman_common.kubelet.probeports import port_problem, unknown_result
+from steersman_common.kubelet.resolution import NodeInputs, memory_problem, resolve
 from steersman_common.kubelet.sources import ConfigError, Sources
 from steersman_common.kubelet.volumemounts import mounted, setup_failure
 from steersman_common.pods import podfeatures
-from steersman_common.pods.resources import enforced_limits
-
-MIN_MEMORY_BYTES: Final = 64 << 10  # no process starts with less; "512m" instead of "512Mi" is half a byte
+from steersman_common.pods.resources import enforced_limits, sidecars
 
 
 class Step(Enum):
@@ -37,14 +37,16 @@ class Step(Enum):
     SANDBOX = auto()
     VOLUMES = auto()
     CONTAINERS = auto()
+    POST_START = auto()
+    PROBES = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
     """The cause that keeps a pod from starting.
 
-    `reason` is the pod's reason in the first two steps, an event's reason in the next two, and then the waiting reason
-    of `container`. The pod's other containers may run.
+    `reason` is the pod's reason in the first two steps, the waiting reason of `container` in the step CONTAINERS, and
+    otherwise an event's reason. The pod's other containers may run.
     """
 
     step: Step
@@ -55,15 +57,23 @@ class Obstacle:
     @property
     def phase(self) -> str:
         """A rejected pod fails. Any other pod waits, and starts once the obstacle is gone."""
+        if self.step in (Step.POST_START, Step.PROBES):
+            return "Running"  # but never ready
         return "Failed" if self.step is Step.ADMISSION else "Pending"
 
 
 def find_obstacle(
-    pod: Pod, spec: Mapping[str, Any], node: NodeState, sources: Sources, steps: Collection[Step] = tuple(Step)
+    pod: Pod,
+    spec: Mapping[str, Any],
+    node: NodeState,
+    sources: Sources,
+    steps: Collection[Step] = tuple(Step),
+    storage: Storage | None = None,
 ) -> Obstacle | None:
     """Return the first obstacle in one of `steps`, or None.
 
     `spec` is the pod's spec as a document, with the fields that the view drops. Only `Step.FEATURES` reads it.
+    Without `storage`, claims and CSI drivers are not checked.
     """
     if Step.ADMISSION in steps and (rejected := rejection(pod, node, kubelet_rules=sources.kubelet_rules)):
         return Obstacle(Step.ADMISSION, rejected.reason, rejected.message)
@@ -73,11 +83,15 @@ def find_obstacle(
             return Obstacle(Step.FEATURES, podfeatures.UNSUPPORTED, message)
     if Step.SANDBOX in steps and (message := _sandbox_problem(pod, node)):
         return Obstacle(Step.SANDBOX, "FailedCreatePodSandBox", message)
-    if Step.VOLUMES in steps and (message := _volume_problem(pod, sources)):
+    if Step.VOLUMES in steps and (message := _volume_problem(pod, node, sources, storage)):
         return Obstacle(Step.VOLUMES, "FailedMount", message)
     if Step.CONTAINERS in steps:
         for container in (*pod.spec.init_containers, *pod.spec.containers):
             if obstacle := container_obstacle(pod, container, sources):
+                return obstacle
+    for container in (*sidecars(pod), *pod.spec.containers):
+        for obstacle in running_obstacles(container):
+            if obstacle.step in steps:
                 return obstacle
     return None
 
@@ -104,6 +118,21 @@ def container_obstacle(pod: Pod, container: Container, sources: Sources) -> Obst
     return None
 
 
+def running_obstacles(container: Container) -> list[Obstacle]:
+    """Return what keeps a container from becoming ready once it runs: a hook or a probe that names no port of it.
+
+    The hook's failure kills the container. A probe that cannot be run has no result, so a liveness probe does no harm.
+    """
+    obstacles = []
+    if container.lifecycle is not None and (problem := port_problem(container, container.lifecycle.post_start)):
+        message = f"PostStartHook failed: {problem}"
+        obstacles.append(Obstacle(Step.POST_START, "FailedPostStartHook", message, container.name))
+    for kind, probe in (("Startup", container.startup_probe), ("Readiness", container.readiness_probe)):
+        if problem := port_problem(container, probe):
+            obstacles.append(Obstacle(Step.PROBES, "Unhealthy", unknown_result(kind, problem), container.name))
+    return obstacles
+
+
 def _sandbox_problem(pod: Pod, node: NodeState) -> str:
     hostname = hostnames.kernel_name(pod, node.cluster_domain, "")
     if len(hostname) > hostnames.KERNEL_NAME_MAX:
@@ -113,20 +142,18 @@ def _sandbox_problem(pod: Pod, node: NodeState) -> str:
         )
     if pod.spec.runtime_class_name and pod.spec.runtime_class_name not in node.runtime_classes:
         return f'RuntimeClass "{pod.spec.runtime_class_name}" not found'
-    if 0 < (limit := enforced_limits(pod).get("memory", 0)) < MIN_MEMORY_BYTES:
-        return (
-            f"the pod's memory limit of {limit} bytes is too low for any process: for mebibytes, write Mi, as in 512Mi"
-        )
-    return ""
+    return memory_problem("pod", enforced_limits(pod).get("memory", 0))
 
 
-def _volume_problem(pod: Pod, sources: Sources) -> str:
+def _volume_problem(pod: Pod, node: NodeState, sources: Sources, storage: Storage | None) -> str:
     names = mounted(pod)
     without_tokens = replace(sources, tokens=None)
     for volume in pod.spec.volumes:
         if volume.name not in names:
             continue
         try:
+            if storage is not None:
+                check_volume(pod, volume, node.name, storage)
             payload(pod, volume, without_tokens)
         except ConfigError as error:
             return setup_failure(volume, error)

@@ -18,8 +18,10 @@ from steersman_common.kubelet.security import Security, check_user, security, wi
 from steersman_common.kubelet.sources import ConfigError, CreateError, Sources
 from steersman_common.kubelet.volumemounts import ResolvedMount, resolve_mounts
 from steersman_common.pods.containeroptions import NO_OPTIONS, ContainerOptions, options_of
+from steersman_common.pods.resources import effective_limit
 
 ETC_FILES: Final = ("/etc/hosts", "/etc/resolv.conf", "/etc/hostname")
+MIN_MEMORY_BYTES: Final = 64 << 10  # no process starts with less; "512m" instead of "512Mi" is half a byte
 
 
 class ImageConfig(Protocol):
@@ -104,6 +106,8 @@ def resolve(
     if options.user or image is not None:
         merged = with_image_user(merged, options.user or (image.user if image is not None else ""))
     check_user(pod, container, merged, kubelet_rules=kubelet_rules)
+    if problem := memory_problem("container", int(effective_limit(container, "memory") or 0)):
+        raise CreateError(problem)
 
     argv, args = command_line(container, variables)
     env = variables
@@ -123,6 +127,15 @@ def resolve(
         fill=_fillable(pod, mounts, merged, options),
         options=options,
         warnings=tuple(_warnings(container, variables)),
+    )
+
+
+def memory_problem(owner: str, limit: int) -> str:
+    """Return why nothing can start within a pod's or a container's memory limit, or "". 0 is no limit."""
+    if not 0 < limit < MIN_MEMORY_BYTES:
+        return ""
+    return (
+        f"the {owner}'s memory limit of {limit} bytes is too low for any process: for mebibytes, write Mi, as in 512Mi"
     )
 
 

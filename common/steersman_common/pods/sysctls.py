@@ -47,9 +47,14 @@ def requested(pod: Pod) -> tuple[tuple[str, str], ...]:
     )
 
 
+def split_patterns(lists: Iterable[str]) -> tuple[str, ...]:
+    """Return the dotted names or patterns in comma-separated lists."""
+    return tuple(",".join(lists).replace("/", ".").replace(",", " ").split())
+
+
 def parse_allowed(flags: Iterable[str]) -> tuple[str, ...]:
     """Parse the values of --allowed-unsafe-sysctls. Raises ValueError."""
-    patterns = tuple(",".join(flags).replace("/", ".").replace(",", " ").split())
+    patterns = split_patterns(flags)
     for pattern in patterns:
         if not re.fullmatch(r"[a-z0-9_.-]+\*?", pattern) or not pattern.startswith(("net.", *IPC_PREFIXES)):
             raise ValueError(

@@ -1,7 +1,7 @@
 """One simulated container across its restarts: its state, its events and its logs.
 
-Probes and hooks are not run, and succeed at once unless the container's `Behavior` says otherwise. Restarts have the
-kubelet's back-off. It ends early when the behaviour or the image changes, so that a test need not wait for a recovery.
+Probes and hooks are not run, and succeed unless the host or the container's `Behavior` says otherwise. Restarts have
+the kubelet's back-off. It ends early when the behaviour or the image changes, so that a test need not wait for a recovery.
 """
 
 from __future__ import annotations
@@ -13,17 +13,19 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from control.simulation.pods.host import Behavior, PodEvent, Step
-from steersman.types.core import Container
+from steersman.types.core import Container, Probe
 from steersman_common.images import reference
 from steersman_common.kubelet import backoff
+from steersman_common.kubelet.obstacles import Obstacle
+from steersman_common.kubelet.obstacles import Step as Stage
 from steersman_common.kubelet.phase import is_sidecar
+from steersman_common.kubelet.probeports import port_problem
 from steersman_common.kubelet.state import ContainerLocal, Running, Terminated, Waiting
 from steersman_common.kubelet.status import MAX_LOG_LINES, MAX_LOG_MESSAGE
 
 KILLED: Final = 137  # the exit code after SIGKILL
 TERMINATED: Final = 143  # the exit code of a program that does not handle SIGTERM
 PULL_ERROR: Final = "the test has made this image unavailable"
-EVENT_REASONS: Final = {"InvalidImageName": "InspectFailed"}  # by waiting reason; the others have the event Failed
 
 
 class LogLine(NamedTuple):
@@ -57,9 +59,10 @@ class Run:
 class SimulatedContainer:
     """A container's state machine. `runs` has the instances whose logs are kept: the latest, and the one before."""
 
-    def __init__(self, local: ContainerLocal, *, init: bool = False, ephemeral: bool = False) -> None:
+    def __init__(self, local: ContainerLocal, pod_ip: str, *, init: bool = False, ephemeral: bool = False) -> None:
         self.local = local
         self.runs: list[Run] = []
+        self._pod_ip = pod_ip
         self._init = init
         self._ephemeral = ephemeral
         self._crashed_with: Behavior | None = None
@@ -101,6 +104,13 @@ class SimulatedContainer:
         self._exit(step, exit_code)
         return True
 
+    def renew(self, step: Step, why: str) -> None:
+        """Replace the running instance, whatever the restart policy."""
+        self._event(step, "Killing", why)
+        self._exit(step, 0)
+        self.local.crashes = 0
+        step.repeat()
+
     def reset(self, step: Step) -> None:
         """Kill the container for a restart of all containers."""
         if self.running:
@@ -118,15 +128,18 @@ class SimulatedContainer:
         if local.crashes and not step.has_reached((self.runs[-1].ended_at or 0) + backoff.restart_delay(local.crashes)):
             if self._wait(backoff.crash_loop(step.pod, spec.name, local.crashes)):
                 self._event(step, "BackOff", backoff.crash_loop_event(step.pod, spec.name), warning=True)
+            return
+        obstacle = step.host.container_obstacle(step.pod, spec, self._pod_ip)
+        if obstacle is not None and obstacle.reason == "InvalidImageName":
+            if self._wait(Waiting(obstacle.reason, obstacle.message)):
+                self._event(step, "InspectFailed", obstacle.message, warning=True)
+                self._event(step, "Failed", f"Error: {obstacle.reason}", warning=True)
         elif behavior.pull_error:
             self._fail_to_pull(step, spec)
-        elif problem := step.host.start_problem(step.pod, spec):
-            if self._wait(problem):
-                self._event(
-                    step, EVENT_REASONS.get(problem.reason, "Failed"), f"Error: {problem.message}", warning=True
-                )
-        else:
+        elif obstacle is None:
             self._start(step, spec)
+        elif self._wait(Waiting(obstacle.reason, obstacle.message)):
+            self._event(step, "Failed", f"Error: {obstacle.message}", warning=True)
 
     def _fail_to_pull(self, step: Step, spec: Container) -> None:
         self._pull_failed_at = min(self._pull_failed_at, step.now)
@@ -158,6 +171,7 @@ class SimulatedContainer:
         local.container_id = _digest(f"{step.pod.uid}/{spec.name}/{local.restart_count}")
         local.image, local.image_id = _image_names(spec.image)
         local.state, local.started = Running(step.timestamp), True
+        local.applied, local.applied_pod_level = spec.resources, step.pod.spec.resources
         self.runs = [*self.runs[-1:], Run(local.container_id, spec.image, step.now)]
         self._pull_failed_at, self._probe_failed = math.inf, False
         self._event(step, "Pulled", f'Container image "{spec.image}" already present on machine')
@@ -167,22 +181,44 @@ class SimulatedContainer:
     # --- running ---
 
     def _supervise(self, step: Step, spec: Container) -> None:
-        local, run = self.local, self.runs[-1]
-        behavior = step.host.behavior(step.pod, spec, local.restart_count)
+        run = self.runs[-1]
+        behavior = step.host.behavior(step.pod, spec, self.local.restart_count)
         self._print(step, behavior)
+        obstacle = step.host.running_obstacle(spec)
         if spec.image != run.image:
-            self._event(step, "Killing", f"Container {spec.name} definition changed, will be restarted")
-            self._exit(step, 0)
-            step.repeat()
+            self.renew(step, f"Container {spec.name} definition changed, will be restarted")
+        elif obstacle is not None and obstacle.step is Stage.POST_START:
+            self._event(step, obstacle.reason, obstacle.message, warning=True)
+            self._event(step, "Killing", f"{obstacle.reason}: Stopping container {spec.name}")
+            self._finish(step, spec, behavior, KILLED)
         elif step.has_reached(run.began_at + behavior.run_s):
-            self._finish(step, spec, behavior)
+            self._finish(step, spec, behavior, behavior.exit_code)
         else:
-            has_readiness = not self._ephemeral and (not self._init or is_sidecar(spec))
-            local.ready = has_readiness and behavior.ready
-            is_explained = spec.readiness_probe is None and behavior.run_s < math.inf  # by its exit
-            if not behavior.ready and not self._probe_failed and not is_explained:
-                self._event(step, "Unhealthy", "Readiness probe failed: the test has made it fail", warning=True)
-            self._probe_failed = not behavior.ready
+            self._probe(step, spec, behavior, obstacle)
+
+    def _probe(self, step: Step, spec: Container, behavior: Behavior, obstacle: Obstacle | None) -> None:
+        """Decide whether the running instance has started, and whether it is ready."""
+        local = self.local
+        local.started = self._has_passed(step, spec, spec.startup_probe)
+        has_readiness = not self._ephemeral and (not self._init or is_sidecar(spec))
+        is_due = local.started and self._has_passed(step, spec, spec.readiness_probe)
+        local.ready = has_readiness and is_due and behavior.ready
+        is_explained = spec.readiness_probe is None and behavior.run_s < math.inf  # by its exit
+        if obstacle is not None and not self._probe_failed:
+            self._event(step, obstacle.reason, obstacle.message, warning=True)
+        elif not behavior.ready and not self._probe_failed and not is_explained:
+            self._event(step, "Unhealthy", "Readiness probe failed: the test has made it fail", warning=True)
+        self._probe_failed = obstacle is not None or not behavior.ready
+
+    def _has_passed(self, step: Step, spec: Container, probe: Probe | None) -> bool:
+        if probe is None:
+            return True
+        if step.host.running_obstacle(spec) is not None and port_problem(spec, probe):
+            return False
+        if not step.host.delays_probes:
+            return True
+        delay_s = probe.initial_delay_seconds + (probe.success_threshold - 1) * probe.period_seconds
+        return step.has_reached(self.runs[-1].began_at + delay_s)
 
     def _print(self, step: Step, behavior: Behavior) -> None:
         """Print the part of the behaviour's log that is new."""
@@ -191,9 +227,9 @@ class SimulatedContainer:
             run.print(behavior.log.removeprefix(run.script), step.host.clock.now())
         run.script = behavior.log
 
-    def _finish(self, step: Step, spec: Container, behavior: Behavior) -> None:
-        """Let the instance exit by itself, and decide whether another follows."""
-        local, run, exit_code = self.local, self.runs[-1], behavior.exit_code
+    def _finish(self, step: Step, spec: Container, behavior: Behavior, exit_code: int) -> None:
+        """Let the instance exit, and decide whether another follows."""
+        local, run = self.local, self.runs[-1]
         message = behavior.message
         if not message and exit_code != 0 and spec.termination_message_policy == "FallbackToLogsOnError":
             message = "".join(line.text for line in run.lines[-MAX_LOG_LINES:])[-MAX_LOG_MESSAGE:]

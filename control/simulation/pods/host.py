@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from steersman.clock import Clock, rfc3339
 from steersman.types.core import Container, Pod
-from steersman_common.kubelet.state import Waiting
+from steersman_common.kubelet.admission import Port
+from steersman_common.kubelet.allocations import Allocations
+from steersman_common.kubelet.hostports import HostPorts
+from steersman_common.kubelet.obstacles import Obstacle
+from steersman_common.kubelet.obstacles import Step as Stage
+from steersman_common.kubelet.rejections import Rejections
+
+UNLIMITED: Final = {"cpu": "1P", "memory": "1E"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +50,14 @@ class Host:
         init_s: the time that an init container runs.
         enforces_deadlines: whether pods fail after their activeDeadlineSeconds.
         waits_for_gates: whether readiness gates count. Otherwise the controllers that open them are assumed to.
+        delays_probes: whether probes wait for their initialDelaySeconds and successThreshold.
     """
 
     start_s = 0.0
     init_s = 0.0
     enforces_deadlines = False
     waits_for_gates = False
+    delays_probes = False
 
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
@@ -58,21 +68,39 @@ class Host:
             return Behavior(run_s=self.init_s)
         return Behavior()
 
-    def unsupported(self, pod: Pod) -> str:  # noqa: ARG002
-        """Return why the pod waits for a feature that Steersman lacks, or ""."""
-        return ""
+    def obstacle(self, pod: Pod, steps: Collection[Stage], used_ports: Collection[Port] = ()) -> Obstacle | None:  # noqa: ARG002
+        """Return the pod's first obstacle in these steps of its start, or None."""
+        return None
 
-    def mount_problem(self, pod: Pod) -> str:  # noqa: ARG002
-        """Return why the pod's volumes cannot be mounted, or ""."""
-        return ""
-
-    def start_problem(self, pod: Pod, container: Container) -> Waiting | None:  # noqa: ARG002
+    def container_obstacle(self, pod: Pod, container: Container, pod_ip: str) -> Obstacle | None:  # noqa: ARG002
         """Return why a container cannot be created, or None."""
         return None
+
+    def running_obstacle(self, container: Container) -> Obstacle | None:  # noqa: ARG002
+        """Return why a running container cannot become ready, or None."""
+        return None
+
+    def allocatable(self, pod: Pod) -> Mapping[str, str]:  # noqa: ARG002
+        """Return the resources of the pod's node."""
+        return UNLIMITED
 
     def warning(self, pod: Pod) -> str:  # noqa: ARG002
         """Return why the pod is not simulated as its annotations ask, or ""."""
         return ""
+
+
+@dataclass(slots=True)
+class NodeUse:
+    """What the pods of one node hold, in the agent's own records.
+
+    Attributes:
+        resized: the keys of pods whose deferred resize another pod has made possible. They need a step.
+    """
+
+    allocations: Allocations = field(default_factory=Allocations)
+    ports: HostPorts = field(default_factory=HostPorts)
+    rejections: Rejections = field(default_factory=Rejections)
+    resized: set[str] = field(default_factory=set)
 
 
 class PodEvent(NamedTuple):

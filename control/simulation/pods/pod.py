@@ -1,6 +1,6 @@
 """The life of one simulated pod, as a state machine without I/O.
 
-    sandbox and volumes ─► init containers, one by one ─► all containers ─► stop, sidecars last
+    admission ─► sandbox and volumes ─► init containers, one by one ─► all containers ─► stop, sidecars last
 
 Call `advance` when the pod or anything that its host reads has changed, and at the time that the last step asked for.
 Then report `status` and the step's events.
@@ -13,16 +13,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from control.simulation.pods.container import SimulatedContainer
-from control.simulation.pods.host import Host, PodEvent, Step
+from control.simulation.pods.host import Host, NodeUse, PodEvent, Step
+from control.simulation.pods.resize import SimulatedResize
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types.core import Container, Pod
 from steersman_common.kubelet import backoff
+from steersman_common.kubelet.amounts import allocated_pod, record_initial_amounts
 from steersman_common.kubelet.events import EventRecorder
+from steersman_common.kubelet.obstacles import Step as Stage
 from steersman_common.kubelet.phase import default_waiting_state, is_sidecar, outcome
+from steersman_common.kubelet.rejections import READMISSION_S, back_off_message
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Terminated, Waiting
-from steersman_common.kubelet.status import LOW_ON_RESOURCE, deadline_failure, pod_status
-from steersman_common.pods.podfeatures import UNSUPPORTED
+from steersman_common.kubelet.status import LOW_ON_RESOURCE, REJECTED, deadline_failure, pod_status
 
 EVICTION: Final = f"{LOW_ON_RESOURCE}: memory."
 
@@ -35,7 +38,7 @@ class SimulatedPod:
         stopped: no container runs or will run, so a deleted pod may leave the store.
     """
 
-    def __init__(self, pod: Pod, host: Host, *, ip: str, host_ip: str) -> None:
+    def __init__(self, pod: Pod, host: Host, *, ip: str, host_ip: str, node: NodeUse | None = None) -> None:
         start_time = pod.status.start_time or rfc3339(host.clock.now())
         self.local = PodLocal(uid=pod.uid, namespace=pod.namespace, name=pod.name, start_time=start_time)
         self.containers: dict[str, SimulatedContainer] = {}
@@ -45,6 +48,12 @@ class SimulatedPod:
         self._assigned_at = host.clock.monotonic()
         self._stopping_since: float | None = None
         self._warnings: dict[str, str] = {}  # the last message, by reason
+        self._node = node or NodeUse()
+        self._first_status = pod.status
+        self._admitted = False
+        self._reject_at: float | None = None
+        self._resize = SimulatedResize(pod, self.local, self._node)
+        record_initial_amounts(pod, self.local)
 
     @property
     def stopping(self) -> bool:
@@ -54,15 +63,24 @@ class SimulatedPod:
     def advance(self, pod: Pod, host: Host) -> Step:
         """Do everything that is due."""
         step = Step(pod, host)
+        if self._admitted and not self._must_stop(pod):
+            self._resize.advance(step, self.containers)
+        else:
+            step.pod = allocated_pod(pod, self.local)
         if self.stopped:
             return step
         self._warn(step, "InvalidSimulation", host.warning(pod))
         self._check_for_failure(step)
-        if not self._must_stop(pod) and self._has_sandbox(step):
+        if not self._must_stop(pod) and self._is_admitted(step) and self._has_sandbox(step):
             self._run_containers(step)
         if self._must_stop(pod):
             self._stop(step)
         return step
+
+    def release(self) -> None:
+        """Give the pod's host ports and resources back to its node."""
+        self._node.ports.release(self.local.uid)
+        self._node.allocations.release(self.local.uid)
 
     def status(self, step: Step) -> Document:
         """Return the PodStatus after a step."""
@@ -79,17 +97,42 @@ class SimulatedPod:
 
     # --- running ---
 
+    def _is_admitted(self, step: Step) -> bool:
+        """Admit or reject a new pod. A controller's pods are rejected with the agent's back-off."""
+        if self._admitted:
+            return True
+        node = self._node
+        pod = replace(step.pod, status=self._first_status)  # our own reports say that it is scheduled
+        rejection = step.host.obstacle(pod, (Stage.ADMISSION,), node.ports.of_others(pod))
+        if rejection is None:
+            node.ports.take(pod)
+            node.allocations.give(pod)
+            self._admitted = True
+            return True
+        if self._reject_at is None:
+            delay_s = node.rejections.count(pod, rejection.reason, step.now)
+            self._reject_at = step.now + delay_s
+            if delay_s:
+                self._warn(step, "BackOff", back_off_message(delay_s, rejection.message))
+        if step.has_reached(self._reject_at):
+            self.local.ended = (rejection.reason, REJECTED + rejection.message)
+            self._warn(step, rejection.reason, rejection.message)
+        else:
+            step.has_reached(step.now + READMISSION_S)
+        return False
+
     def _has_sandbox(self, step: Step) -> bool:
         local = self.local
-        if not local.sandbox_ready and step.has_reached(self._assigned_at + step.host.start_s):
-            local.unsupported = step.host.unsupported(step.pod)
-            self._warn(step, UNSUPPORTED, local.unsupported)
-            if local.unsupported:
-                return False
-            problem = step.host.mount_problem(step.pod)
-            self._warn(step, "FailedMount", problem)
-            if not problem:
-                local.sandbox_ready, local.ip = True, self.ip
+        if local.sandbox_ready or not step.has_reached(self._assigned_at + step.host.start_s):
+            return local.sandbox_ready
+        obstacle = step.host.obstacle(step.pod, (Stage.FEATURES, Stage.SANDBOX, Stage.VOLUMES))
+        local.unsupported = obstacle.message if obstacle is not None and obstacle.step is Stage.FEATURES else ""
+        if obstacle is None:
+            local.sandbox_ready, local.ip = True, self.ip
+        elif obstacle.step is Stage.SANDBOX:
+            self._warn(step, obstacle.reason, f"Failed to create pod sandbox: {obstacle.message}")
+        else:
+            self._warn(step, obstacle.reason, obstacle.message)
         return local.sandbox_ready
 
     def _run_containers(self, step: Step) -> None:
@@ -97,7 +140,7 @@ class SimulatedPod:
         has_initialized = bool(local.containers) and not local.restarting
         for container_spec in spec.init_containers:
             container = self._advance_container(step, container_spec, local.init)
-            is_through = container.running if is_sidecar(container_spec) else container.local.ready
+            is_through = bool(container.local.started) if is_sidecar(container_spec) else container.local.ready
             if self._restarts_all(step, container_spec) or not (is_through or has_initialized):
                 return
         local.restarting = False
@@ -113,7 +156,8 @@ class SimulatedPod:
             init, ephemeral = states is self.local.init, states is self.local.ephemeral
             waiting = Waiting("ContainerCreating") if ephemeral else default_waiting_state(step.pod)
             states[spec.name] = ContainerLocal(spec.name, image=spec.image, state=waiting)
-            self.containers[spec.name] = SimulatedContainer(states[spec.name], init=init, ephemeral=ephemeral)
+            address = (self._host_ip if step.pod.spec.host_network else "") or self.ip
+            self.containers[spec.name] = SimulatedContainer(states[spec.name], address, init=init, ephemeral=ephemeral)
         container = self.containers[spec.name]
         container.advance(step, spec)
         return container
@@ -157,6 +201,7 @@ class SimulatedPod:
         pod = step.pod
         if self._stopping_since is None:
             self._stopping_since = step.now
+            self._node.ports.release(pod.uid)
         grace_s = pod.metadata.deletion_grace_period_seconds
         kill_at = self._stopping_since + (pod.spec.termination_grace_period_seconds if grace_s is None else grace_s)
         sidecars = [spec for spec in reversed(pod.spec.init_containers) if is_sidecar(spec)]
@@ -168,6 +213,7 @@ class SimulatedPod:
             if not all(have_stopped):
                 return
         self.stopped, self.local.sandbox_ready = True, False
+        self.release()
 
 
 def record_events(step: Step, recorder: EventRecorder) -> None:

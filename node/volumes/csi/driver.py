@@ -14,6 +14,7 @@ import grpc
 from node.plugins.sockets import CHANNEL_OPTIONS, rpc_error_text
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc
+from steersman_common.kubelet.claims import unregistered_driver
 from steersman_common.kubelet.sources import ConfigError
 
 OPERATION_TIMEOUT_S: Final = 120.0  # as in the kubelet: a driver may have to format a disk
@@ -148,4 +149,4 @@ class Drivers:
         """Return the driver with this name. Raises ConfigError: it is not registered."""
         with suppress(StopIteration):
             return next(driver for driver in self.all() if driver.name == name)
-        raise ConfigError(f"driver name {name} not found in the list of registered CSI drivers")
+        raise unregistered_driver(name)

@@ -31,6 +31,7 @@ from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver
+from steersman_common.kubelet.claims import lifecycle_refusal
 from steersman_common.kubelet.sources import ConfigError
 from steersman_common.volumes.csi import DETACHING
 
@@ -87,7 +88,7 @@ class CSIPlugin(VolumePlugin):
     def _mount(self, publish: PublishRequest, record: VolumeRecord) -> None:
         csi_driver = publish.use.surroundings.csi_drivers.get(publish.driver)
         driver = self._drivers.get(publish.driver)
-        if reason := request.refusal(publish, csi_driver):
+        if reason := lifecycle_refusal(publish.driver, csi_driver, is_ephemeral=publish.is_ephemeral):
             raise ConfigError(reason)
         if request.is_attached(publish, csi_driver):
             self._hold_attachment(publish, record, driver, csi_driver)

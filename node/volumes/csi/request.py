@@ -122,23 +122,6 @@ def secrets(publish: PublishRequest, field: str) -> dict[str, str]:
     return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in secret.data.items()}
 
 
-def refusal(publish: PublishRequest, csi_driver: CSIDriver | None) -> str:
-    """Why a driver does not support this lifecycle mode; "" if it does. Without a CSIDriver it supports only claims."""
-    mode = "Ephemeral" if publish.is_ephemeral else "Persistent"
-    if csi_driver is None:
-        return (
-            ""
-            if not publish.is_ephemeral
-            else f'volume mode "{mode}" not supported by driver {publish.driver} (no CSIDriver object)'
-        )
-    modes = csi_driver.spec.volume_lifecycle_modes
-    return (
-        ""
-        if mode in modes
-        else f'volume mode "{mode}" not supported by driver {publish.driver} (only supports {list(modes)})'
-    )
-
-
 def is_attached(publish: PublishRequest, csi_driver: CSIDriver | None) -> bool:
     """Whether the control plane attaches the volume to its node before it is used."""
     return not publish.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)

@@ -128,7 +128,11 @@ class Cluster(Steering):
 
 @contextmanager
 def local_cluster(
-    *, nodes: int = 1, manifests: Iterable[str | Path | Document] = (), system_pod: bool = False
+    *,
+    nodes: int = 1,
+    manifests: Iterable[str | Path | Document] = (),
+    system_pod: bool = False,
+    probe_delays: bool = False,
 ) -> Iterator[Cluster]:
     """Start a member with simulated nodes on a free loopback port. It needs no root and no containers.
 
@@ -138,6 +142,7 @@ def local_cluster(
         nodes: The number of nodes, named node-1, node-2 and so on.
         manifests: Files, directories or objects to install, such as CustomResourceDefinitions. `reset` keeps them.
         system_pod: Run a pod in kube-system, for suites that expect one there.
+        probe_delays: Probes succeed only after their initialDelaySeconds and successThreshold, instead of at once.
 
     Raises:
         RuntimeError: the servers are not installed, or the cluster failed to start.
@@ -147,7 +152,7 @@ def local_cluster(
     documents = installing.read(manifests)
     with ExitStack() as cleanups:
         directory = _directory(cleanups)
-        process = ClusterProcess(Settings(str(directory), nodes, system_pod))
+        process = ClusterProcess(Settings(str(directory), nodes, system_pod, probe_delays))
         cleanups.callback(process.kill)
         process.wait_until_ready()
         cluster = Cluster(directory / KUBECONFIG, process, cleanups)

@@ -8,6 +8,7 @@ import msgspec
 
 KUBECONFIG: Final = "kubeconfig"  # the file's name in the cluster's directory
 LOST: Final = "steersman.io/simulate-lost"  # on a Node, "true": it has lost power
+UNSAFE_SYSCTLS: Final = "steersman.io/simulate-unsafe-sysctls"  # on a Node: as the flag --allowed-unsafe-sysctls
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -16,6 +17,7 @@ class Settings(msgspec.Struct, frozen=True):
     directory: str
     nodes: int = 1
     system_pod: bool = False
+    probe_delays: bool = False
 
 
 class Call(msgspec.Struct, frozen=True):

@@ -166,7 +166,8 @@ def test_pod_starts_when_its_config_map_appears(cluster):
 
 
 def test_missing_secret_volume_is_an_event(cluster):
-    create_pod(cluster, volumes=[{"name": "tls", "secret": {"secretName": "late"}}])
+    mount = {"volumeMounts": [{"name": "tls", "mountPath": "/tls"}]}
+    create_pod(cluster, mount, volumes=[{"name": "tls", "secret": {"secretName": "late"}}])
     events = cluster.client.watch(Event, "default", fields="reason=FailedMount", timeout=PATIENCE_S)
     assert next(events).object.message == 'MountVolume.SetUp failed for volume "tls" : secret "late" not found'
 

@@ -9,7 +9,7 @@ from control.api.simulations import Start
 from control.ca.identity import MASTERS, Caller
 from control.simulation.fresh import FreshSimulation
 from control.simulation.loop import SimulatedLoop
-from control.simulation.pods.checks import CheckingHost
+from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.pods.host import Behavior
 
 APPLICATIONS = 6
@@ -81,6 +81,7 @@ class Application:
                 container["envFrom"] = [{"secretRef": {"name": f"{self.name}-login"}}]
             case "no-volume":
                 spec["volumes"] = [{"name": "settings", "configMap": {"name": f"{self.name}-settings"}}]
+                container["volumeMounts"] = [{"name": "settings", "mountPath": "/etc/settings"}]
             case "no-account":
                 spec["serviceAccountName"] = f"{self.name}-account"
             case "too-large":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from control.simulation.pods.checks import CheckingHost
+from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.pods.host import Behavior
 from tests.e2e.diagnoses.shorthand import manifest
 

@@ -30,9 +30,17 @@ SIGNALLED: Final = 128  # a shell adds the signal's number to this
 @files_option
 @recursive_option
 @click.option("--system-pod", is_flag=True, help="Run a simulated pod in kube-system, for suites that expect one.")
+@click.option("--probe-delays", is_flag=True, help="Let probes succeed only after their delays, instead of at once.")
 @click.pass_obj
 def start(
-    session: Session, /, command: tuple[str, ...], nodes: int, files: tuple[str, ...], recursive: bool, system_pod: bool
+    session: Session,
+    /,
+    command: tuple[str, ...],
+    nodes: int,
+    files: tuple[str, ...],
+    recursive: bool,
+    system_pod: bool,
+    probe_delays: bool,
 ) -> int:
     """Start a temporary cluster with simulated nodes, without root or containers.
 
@@ -62,7 +70,9 @@ def start(
         click.echo(f"Warning: {http2library.MISSING}: {http2library.REMEDY}", err=True)
     manifests = [manifest.document for manifest in read_manifests(files, recursive=recursive)] if files else []
     try:
-        with local_cluster(nodes=nodes, manifests=manifests, system_pod=system_pod) as cluster:
+        with local_cluster(
+            nodes=nodes, manifests=manifests, system_pod=system_pod, probe_delays=probe_delays
+        ) as cluster:
             return _run(cluster, command, parent) if command else _serve(cluster, parent)
     except RuntimeError as error:
         raise click.ClickException(str(error)) from None

@@ -8,10 +8,10 @@ from control import registry
 from control.admission.resourcequota import usage
 from control.scheduler.pod import pod_info
 from control.views import kinds as views
-from node.podspec.resources import pod_requests
 from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.nodes import describe_node
 from steersman_cli.commands.objects.descriptions.page import Page
+from steersman_common.kubelet.allocations import pod_requests
 from steersman_common.pods.resources import pod_totals
 
 

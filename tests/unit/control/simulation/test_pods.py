@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import math
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
-from control.simulation.pods.checks import CheckingHost
 from control.simulation.pods.host import Behavior, Host
 from control.simulation.pods.pod import SimulatedPod
 from steersman.clock import ManualClock
 from steersman.types.core import Container, ContainerStatus, Pod, PodStatus
-from steersman_common.pods import podfeatures
 
 SIDECAR = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
 INIT = {"name": "setup", "image": "setup"}
@@ -186,13 +183,14 @@ def test_termination_message_falls_back_to_the_log():
     assert scene.app().state.terminated.message == "no database\n"
 
 
-def test_a_pod_that_needs_a_missing_feature_waits_as_on_a_real_node():
-    objects = {
-        "Pod": {"spec": {"resourceClaims": [{"name": "gpu"}]}},
-        "Namespace": {"metadata": {"annotations": {podfeatures.WAIT: "true"}}},
-    }
-    scene = Scene()
-    context: Any = SimpleNamespace(clock=scene.clock, find=lambda kind, *_: objects[kind])
-    step = scene.simulated.advance(scene.pod, CheckingHost(context))
-    (container,) = scene.simulated.status(step)["containerStatuses"]
-    assert container["state"]["waiting"]["reason"] == "UnsupportedFeature"
+def test_a_resize_beyond_the_node_is_infeasible_until_it_is_withdrawn(monkeypatch):
+    scene = Scene(containers=[{"name": "app", "image": "app", "resources": {"requests": {"cpu": "1"}}}])
+    monkeypatch.setattr(scene, "allocatable", lambda _: {"cpu": "2"})
+    scene.run()
+    before = scene.pod
+    larger = Container.from_dict({"name": "app", "image": "app", "resources": {"requests": {"cpu": "3"}}})
+    scene.pod = replace(before, spec=replace(before.spec, containers=(larger,)))
+    assert condition(scene.run(), "PodResizePending") == ("True", "Infeasible")
+    assert ("", "ResizeInfeasible") in scene.events
+    scene.pod = before
+    assert "PodResizePending" not in [entry.type for entry in scene.run().conditions]

@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
-from node.pods.rejections import Rejections
 from steersman.types import Pod
+from steersman_common.kubelet.rejections import Rejections
 
 
 @pytest.mark.parametrize(("reason", "delays"), [("SysctlForbidden", [0, 10, 20]), ("Evicted", [0, 0, 0])])

@@ -7,7 +7,7 @@ import pytest
 
 from control.sessions.podstatus import merged_status
 from node.agent.streams import RefusedError, log_attempt
-from node.podspec.resources import pod_requests, pod_resources, resources
+from node.podspec.resources import pod_resources, resources
 from node.runtime.interface import ContainerKey
 from node.settings.pressure import PressureSettings
 from node.settings.registration import Registration
@@ -15,6 +15,7 @@ from node.status import nodestatus
 from node.status.nodestatus import HostFacts, NodeStatus, Observer
 from steersman.types import Pod
 from steersman.types.core import Container
+from steersman_common.kubelet.allocations import pod_requests
 from steersman_common.kubelet.backoff import crashes_after, restart_delay, restarts, retry_delay
 from steersman_common.kubelet.phase import phase
 from steersman_common.kubelet.state import ContainerLocal, PodLocal, Running, Terminated, Waiting

@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from node.podspec.resources import pod_requests
 from steersman import quantity
 from steersman.types.core import Pod
 from steersman_common.kubelet.admission import lacks_capacity
-from steersman_common.pods.resources import GUARANTEED, qos_class
+from steersman_common.pods.resources import GUARANTEED, as_integers, qos_class, total_requests
 
 DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
 
@@ -80,3 +79,9 @@ class Allocations:
         for uid, waiting in sorted(self._waiting.items(), key=lambda entry: entry[1].rank):
             if uid in self._waiting:  # an earlier retry may have handled this pod already
                 waiting.retry()
+
+
+def pod_requests(pod: Pod) -> dict[str, int]:
+    """Return the pod's requests of the resources that can be resized."""
+    requests = as_integers(total_requests(pod))
+    return {name: requests.get(name, 0) for name in ("cpu", "memory")}

@@ -16,6 +16,7 @@ from steersman_common.kubelet import backoff
 IMMEDIATE_REJECTIONS: Final = 10
 # These reasons are unknown to the scheduler or permanent, so only the first rejection is immediate.
 LASTING_REASONS: Final = ("AppArmor", "NodeAffinity", "OutOf", "PodOS", "SysctlForbidden")
+READMISSION_S: Final = 2.0  # how often admission is retried while a pod's rejection is delayed
 
 
 class Rejections:
@@ -33,3 +34,8 @@ class Rejections:
         self._recent[controller.uid] = rejections, now
         immediate = 1 if reason.startswith(LASTING_REASONS) else IMMEDIATE_REJECTIONS
         return backoff.retry_delay(rejections - immediate) if rejections > immediate else 0.0
+
+
+def back_off_message(delay_s: float, why: str) -> str:
+    """Return the message of the event BackOff."""
+    return f"Back-off {delay_s:g}s before rejecting another pod: {why}"
