@@ -1,4 +1,17 @@
-"""The command line: `python -m tests.differential --help`."""
+"""Sends the same generated sequences to Kubernetes and to a member. See also `python -m tests.differential --help`.
+
+The suite `apiserver` takes these settings, with the prefix `STEERSMAN_DIFFERENTIAL_`: `SEQUENCES` (1000), `SEED` of the
+first sequence (0), `AREAS` separated by spaces (all), `THREADS` (24), and `CORPUS`, a file with further manifests that
+`inputs/corpus.py` describes.
+
+A sequence ends when the clusters hold different objects, so a frequent difference hides others. An unlisted difference
+counts only if it repeats, at once and again after the other sequences. The report counts the rest as "unrepeated". They
+usually mean that Kubernetes' caches or controllers were too slow. The run still fails if more than 5% of the sequences
+are unrepeated, or on a single dropped connection or 5xx response that only Steersman gives.
+
+Run the controllers' areas on an idle machine. Without enough CPU time, the member's controllers seem to be quiet before
+they have finished.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,20 @@
 """Interrupts a command at each of its steps, repeats it, and compares the end state with that of an uninterrupted run.
 
-docs/internals/testing.md has an example, under "Interrupting commands".
+    @contextmanager
+    def moving():
+        claim = create_claim_with_data()
+        yield Scenario(
+            ["volume", "move", claim, "--to", "node-2"],  # or functools.partial(module_level_function, ...)
+            env={"STEERSMAN_CONFIG": config},
+            check=lambda result: assert_data_exists(claim),
+            state=lambda: (node_of(claim), files_of(claim)),
+        )
+
+    def test_an_interrupted_move_can_be_repeated():
+        interrupt_each_step(moving, sample=4)
+
+`STEERSMAN_INTERRUPTIONS` selects the points: `all`, the size of the sample, or one point from a failure, such as `'kill
+at Objects.Patch #2'`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,16 @@
 
 The run fails if the share of caught mutants is below `MINIMUM_SCORE`. Some mutants change no behaviour, so no test can
 catch them. The minimum allows for these, and for the chance of a sample.
+
+It draws 300 of mutmut's mutants, which are small changes such as `<` to `<=`. For each one it runs the tests that cover
+the statement, until one fails or 5 seconds of CPU time are spent. `tests/mutation/areas.py` lists the files and the
+tests. Mutants exist only in memory, in a process that has no network and can write only to its own temporary directory.
+Code outside functions is not mutated.
+
+Add a test for each survivor, unless it changes only a log text or a cache size, for example. No tool can tell these
+apart, so there is no list of exceptions. As root, this tries your new tests on one file:
+
+    python -m tests.mutation control/scheduler/queue.py --size 50
 """
 
 from __future__ import annotations
@@ -27,7 +37,7 @@ from tests.mutation.reach import Lines, Reach
 from tests.mutation.session import Session, collect
 
 SIZE: Final = 300
-MINIMUM_SCORE: Final = 0.85  # over three standard deviations of a sample below the score in docs/internals/testing.md
+MINIMUM_SCORE: Final = 0.85  # over three standard deviations of a sample below the score of 0.91 that seed 2 gave
 BUDGET_S: Final = 5.0  # of CPU time for the tests of one mutant; most of a run is spent on survivors
 
 

@@ -1,6 +1,24 @@
 """Tests Steersman in a Debian guest with systemd, cgroup v2 and AppArmor, whose only network is the test world.
 
 A scenario is a module with a `MACHINE` and the `STEPS` to run on it. Disks are cached in build/vm.
+
+- `installed` (the default): `steer cluster init`, and then the pod, network, security and volume tests of `tests/e2e`
+  against the installed units.
+- `first_hour`: `./quickstart`, a logout and a reboot, beside Docker and ufw.
+- `container`: `./quickstart` in a privileged Docker container, and its refusal in an ordinary container.
+- `maintenance`: Package updates and the upgrade from Debian 12 to 13, with running applications.
+- `firewall`: `nft flush ruleset` on Debian 13, and the agent's tables across a restart, a rollback and an uninstall.
+- `vagrant`: `vagrant up` under libvirt. With `STEERSMAN_PLAIN_IMAGE=1`, the machines install all packages and build the
+  release themselves. Name this scenario also with `--shell` and `--down`.
+
+If Steersman needs a new Debian package, add it to `offered` in `tests/vm/reference.py`. Run one scenario at a time. To
+work on one step, keep the guest running:
+
+    python -m tests.vm first_hour --keep  # run all steps, and keep the guest even after a failure
+    python -m tests.vm first_hour checkout doctor  # copy the working tree again, and repeat one step
+    python -m tests.vm --monitor 'savevm good'  # take a snapshot; `loadvm good` returns to it
+    python -m tests.vm --shell
+    python -m tests.vm --down
 """
 
 from __future__ import annotations

@@ -1,4 +1,28 @@
-"""The areas: each generates one type of sequence from a seed."""
+"""The areas: each generates one type of sequence from a seed.
+
+Even seeds use ordinary values. Odd seeds add nulls, empty values, values near a limit and misbehaving webhooks.
+
+- `apply`, `patch`, `update`, `delete`, `table`: Writes to one manifest, by several field managers.
+- `list`: Writes, then lists, pages and watches.
+- `crd`: A generated definition with two versions, and requests for one object.
+- `cel`, `policy`: Twelve CEL expressions, or writes under a ValidatingAdmissionPolicy.
+- `webhook`, `conversion`: Requests under admission or conversion webhooks that the tester serves. The AdmissionReviews
+  are compared too.
+- `role`: Requests of a user or a service account, under generated roles that change. They include subresources, writes
+  to roles, and impersonation.
+- `account`: Tokens whose bound objects are deleted, and the Secrets that an account's pods may use.
+- `node`: Requests with a node's certificate, for the objects of its own pod and of another node's pod.
+- `informer`: Watches stay open while a definition and a role change. A watch that ends is started again.
+- `form`: Paths, queries, media types and bodies as generated clients write them.
+- `kubectl`, `chart`: kubectl or Helm installs, upgrades and rolls back, while another manager edits the objects.
+- `deployment`, `statefulset`, `daemonset`, `job`, `cronjob`, `autoscaler`, `budget`, `quota`, `garbage`, `endpoints`,
+  `binding`: Six changes on nodes that do not exist, with the tester as their kubelet. The objects are compared when
+  both clusters are quiet.
+
+No area covers streaming lists, which need a newer etcd, or periodic bookmarks, Events, and autoscaling on CPU or
+memory. A CronJob gets one scheduled run. Neither are OIDC, the audit log, aggregated APIs, exec and port forwarding
+compared.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,15 @@
 
 The objects of these areas contain markers. A marker counts as shown wherever the reply has it, also in an error or a
 warning. So the replies of REST and gRPC can be compared, although they have different forms.
+
+In `role`, `account`, `node` and `informer`, some requests reach the member over gRPC, while Kubernetes gets them over
+REST. The tester compares the status code, and which objects the reply shows. Over gRPC, a deletion, an eviction or a
+binding may show the object to a caller who may get it.
+
+A difference is *excess access* if Steersman allows a request that Kubernetes refuses, shows a further object, or
+reveals whether a forbidden object exists. The report lists these first, and counts them in their own column. Only an
+entry with `excess = true` can accept one, and it must name its requests, and a documented difference or a change since
+Kubernetes 1.34.
 """
 
 from __future__ import annotations

@@ -1,6 +1,15 @@
 """Reduces a response to an observation: the part that must be equal in both clusters.
 
-Everything that is left out here is listed in docs/internals/differential.md.
+These parts are left out:
+
+- The text of errors and warnings. Compared instead: The code, the reason, the invalid fields, and whether there is a
+  warning.
+- Times, UIDs, resource versions, hashes, signed tokens, random names, allocated addresses and ports. Compared instead:
+  Whether they are set, and which allocated values are equal.
+- The status of a built-in kind, and the annotations that controllers write. Compared instead: The status after a create
+  or a write to `/status`, and both in the controllers' areas.
+- The fields that controllers own in `managedFields`. Compared instead: The fields of the sequence's own managers.
+- Empty values and the order of lists, in the controllers' areas. Compared instead: The other values.
 """
 
 from __future__ import annotations

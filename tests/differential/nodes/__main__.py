@@ -1,4 +1,14 @@
-"""The command `python -m tests.differential.nodes`. docs/internals/differential.md describes it."""
+"""The command `python -m tests.differential.nodes`, which needs root.
+
+    python -m tests.differential.nodes --seed 1000 --pods 200 --answers ~/answers
+    python -m tests.differential.nodes 1017 1042 --answers ~/answers  # two pods of the report
+    python -m tests.differential.nodes --show 1017                    # prints the pod
+
+`--answers` keeps Kubernetes' answers, so later runs start it only for new pods and to confirm a difference. Delete the
+directory when you upgrade Kubernetes or containerd. The tester needs conda-forge's `kubernetes-server` on the `PATH`,
+Debian's `containernetworking-plugins`, and containerd 2, which `scripts/setup --dev` unpacks. Pods with `hostUsers:
+false` are compared only with runc 1.2 or newer. The report counts those that it skipped.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,22 @@ not the timing. Histories are not shrunk, because every attempt would take minut
 STEERSMAN_DATA_STEPS is the least number of steps, and STEERSMAN_DATA_SEED the seed of the first history.
 STEERSMAN_DATA_THEMES and STEERSMAN_DATA_ACTIONS are regular expressions that select the themes and the actions.
 STEERSMAN_DATA_FULL=1 adds the themes that take longer or need PostgreSQL or GlusterFS, as the suite `data-histories` does.
+
+- `database`: PostgreSQL writes during backups. Each copy is compared with a ledger of acknowledged rows, and checked
+  with `pg_amcheck`.
+- `levels`: Disks are 60% to 88% full, without disk pressure.
+- `classes`, `shared`: Data is cloned and restored between local, block, reserved, retained, hand-made and shared
+  volumes. Some resizes are impossible.
+- `hand-made`: A hand-made volume uses a trashed directory, whose trash period then ends.
+- `dead-nodes`: A dead node's claims are recovered, created again, restored elsewhere or salvaged from its disk.
+- `schedules`: The cluster makes and prunes its own backups.
+- `operators`: A custom resource that has its primary in its status is deleted, and the deletion is undone.
+
+Nodes have the eviction thresholds of an installed host. A fault names its seed, and the run continues. Each further
+history takes the next seed, so start parallel runs at least 100 seeds apart. This repeats one history and prints its
+steps:
+
+    STEERSMAN_DATA_FULL=1 STEERSMAN_DATA_SEED=17 STEERSMAN_DATA_STEPS=60 pytest -s THIS_FILE
 """
 
 from __future__ import annotations
