@@ -150,8 +150,12 @@ def test_every_guarantee_names_a_test(page: str) -> None:
     assert [row for row in rows if not re.search(r"`(test_|tests/)", row)] == []
 
 
-def test_limitations_lists_every_kind_and_field_without_effect() -> None:
-    text = (ROOT / "docs" / "reference" / "limitations.md").read_text()
+def test_the_limitations_page_is_short() -> None:
+    assert len((ROOT / "docs" / "reference" / "limitations.md").read_text().split()) <= 2000
+
+
+def test_the_reference_lists_every_kind_and_field_without_effect() -> None:
+    text = (ROOT / "docs" / "reference" / "feature-gates.md").read_text()
     kinds = {kind for _, kind in unsupported.WITHOUT_CONTROLLER}
     fields = {feature.steps[-1] for feature in podfeatures.FEATURES}
     assert sorted(name for name in kinds | fields if f"`{name}`" not in text) == []
