@@ -27,7 +27,7 @@ def on_config(config: MkDocsConfig) -> None:
     for section in (root / INDEX).read_text().split("\n## ")[1:]:
         title, *lines = section.splitlines()
         entries: list[object] = []
-        for link in LINK.finditer("\n".join(line for line in lines if line.startswith("|"))):
+        for link in LINK.finditer("\n".join(line for line in lines if line.startswith(("|", "- ")))):
             path = _resolve(INDEX, link["path"])
             directory_pages = [page.relative_to(root).as_posix() for page in sorted((root / path).glob("*.md"))]
             entries.append({link["text"]: directory_pages or path})
