@@ -239,6 +239,8 @@ class Bridges:
         first = await context.read()
         if first is grpc.aio.EOF or first.WhichOneof("frame") != "opened":
             raise bad_request("the first frame of Stream must contain `opened`")
+        if not first.opened.stream_id and self._sessions.get(node) is not None:
+            return  # behind a load balancer, the agent asks whether this connection has reached its session's member
         bridge = self._bridges.get(first.opened.stream_id)
         if bridge is None or bridge.node != node or bridge.opened.is_set():
             raise ApiError("NotFound", "no client is waiting for this stream")

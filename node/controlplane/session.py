@@ -34,6 +34,7 @@ import grpc.aio
 from node.controlplane.clusterclock import ClusterClock
 from node.controlplane.fencing import Terms
 from node.controlplane.leader import Connect, Search
+from node.controlplane.streamchannel import StreamChannel
 from node.metrics import NodeMetrics
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
@@ -262,8 +263,13 @@ class ControlPlane:
             self._metrics.sessions.inc()
             log.info("session with %s is up", target)
             tasks.append(asyncio.create_task(self._heartbeats(outbox)))
-            # Any other address may be a load balancer's, which could lead a second connection to a different member.
-            streams = partial(self._channel_for_streams, target) if target in welcome.members else lambda: channel
+            streams: Callable[[], grpc.aio.Channel]
+            if target in welcome.members:
+                streams = partial(self._channel_for_streams, target)
+            else:
+                second = StreamChannel(channel, partial(self._connect, target), self._sleep)
+                tasks.append(asyncio.create_task(second.run()))
+                streams = second.current
             tasks.append(asyncio.create_task(self._read(call, handler, streams)))
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in done:

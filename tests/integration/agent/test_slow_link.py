@@ -7,14 +7,18 @@ from typing import Any
 import pytest
 
 from bench.slowlink import slow_link
+from node.controlplane.session import ControlPlane
 from steersman.v1 import streams_pb2
 
 
-@pytest.fixture
-async def slow_plane(plane: Any) -> Any:
-    """A member that advertises the address of a link that carries 250 kB a second."""
+@pytest.fixture(params=["advertised", "unadvertised"])
+async def slow_plane(plane: Any, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """A member behind a link that carries 250 kB a second. The link's address may be a load balancer's."""
     async with slow_link(plane.port, megabits=2) as port:
-        plane.advertised = f"127.0.0.1:{port}"
+        if request.param == "advertised":
+            plane.advertised = f"127.0.0.1:{port}"
+        else:
+            monkeypatch.setattr(ControlPlane, "dial", lambda self: self._search.next([f"127.0.0.1:{port}"]))
         yield plane
 
 

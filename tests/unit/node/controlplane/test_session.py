@@ -39,7 +39,8 @@ class Call:
             await asyncio.Event().wait()  # the writer notices the end first
         self._welcomed = True
         heartbeat_s = 0.001 if self._ends else 3600.0  # a call that stays must not time out, although it is silent
-        return node_pb2.GatewayMessage(welcome=node_pb2.Welcome(lease_seconds=36_000.0, heartbeat_seconds=heartbeat_s))
+        welcome = node_pb2.Welcome(lease_seconds=36_000.0, heartbeat_seconds=heartbeat_s, members=["member:1"])
+        return node_pb2.GatewayMessage(welcome=welcome)
 
     async def code(self) -> grpc.StatusCode:
         await self._finished.wait()
