@@ -465,7 +465,7 @@ async def _run(config: MemberConfig) -> int:
     from control.api.grpc.server import ListenError  # noqa: PLC0415
     from control.member.joining import join  # noqa: PLC0415
     from control.member.member import Member  # noqa: PLC0415
-    from control.member.relocation import locate  # noqa: PLC0415
+    from control.member.relocation import drop_former_addresses, locate  # noqa: PLC0415
     from control.raft.interface import RaftError, RaftListenError  # noqa: PLC0415
     from control.store.recovery import finish_replacement  # noqa: PLC0415
 
@@ -485,6 +485,7 @@ async def _run(config: MemberConfig) -> int:
             return 0
         clock = SteadyClock(SystemClock())
         credentials_clock = SteadyClock(SystemClock(), "credentials", CREDENTIALS_JUMP_AFTER_S)
+        drop_former_addresses(location, config, credentials_clock)
         member = Member(joining.result(), clock, SystemEntropy(), credentials_clock)
         clock.register_metrics(member.registry)
         starting = asyncio.ensure_future(member.start())

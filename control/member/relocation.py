@@ -1,4 +1,4 @@
-"""Applies the new addresses of control hosts to a member's settings and to the Raft membership."""
+"""Applies the new addresses of control hosts to a member's settings, its certificate and the Raft membership."""
 
 from __future__ import annotations
 
@@ -6,10 +6,17 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
+import msgspec
+
+from control.ca.certificates import server_names
+from control.ca.files import PkiFolder, renew_member
 from control.config.member import MemberConfig
+from control.member.certificate import ensure_valid
 from control.raft.interface import RaftError
 from control.raft.node import RaftNode
+from steersman.clock import Clock
 from steersman_common.cluster.relocation import POLL_S, Location, member_host
+from steersman_common.network.ipfamilies import canonical
 
 
 def locate(config: MemberConfig) -> tuple[Location, MemberConfig]:
@@ -28,6 +35,31 @@ def locate(config: MemberConfig) -> tuple[Location, MemberConfig]:
         },
         peer_hints=location.hints,
     )
+
+
+class _JoinSettings(msgspec.Struct, rename="camel"):
+    """The part of the installer's settings that lists the addresses of `--tls-san`."""
+
+    tls_sans: list[str] = []
+
+
+def drop_former_addresses(location: Location, config: MemberConfig, clock: Clock) -> None:
+    """Reissue the member's certificate without the host's former addresses, which another host may get.
+
+    An address stays if the administrator has asked for it. Raises ConfigError, CertificateError or OSError.
+    """
+    pki = PkiFolder(config.pki_dir)
+    former = location.former_addresses()
+    if not former or not pki.ca_key.exists():
+        return
+    former.discard(canonical(config.api_address))
+    with suppress(FileNotFoundError, msgspec.MsgspecError):
+        settings = msgspec.json.decode(pki.join_settings(control=True).read_bytes(), type=_JoinSettings)
+        former -= set(map(canonical, settings.tls_sans))
+    ensure_valid(pki, config.name, clock)
+    names = server_names(pki.read(pki.certificate))
+    if not former.isdisjoint(names):
+        renew_member(pki, config.name, [name for name in names if name not in former], clock)
 
 
 async def record_moves(raft: RaftNode) -> None:

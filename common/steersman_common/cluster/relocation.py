@@ -96,6 +96,14 @@ class Location:
         is_special = not ip or ip_address(ip).is_loopback or ip_address(ip).is_unspecified
         return not is_special and _interfaces.find(ip, _interfaces.read()) is None
 
+    def former_addresses(self) -> set[str]:
+        """Return the recorded addresses that the server no longer uses, and that the host no longer has."""
+        if self._saved is None:
+            return set()
+        recorded = {self._saved.configured, self._saved.previous, self._saved.current.ip}
+        present = {self.address, *(own.ip for own in _interfaces.read())}
+        return set(map(canonical, recorded)) - set(map(canonical, present)) - {""}
+
     def alternatives(self, known: Sequence[str]) -> list[str]:
         """Return where else the members may be, given their last known HOST:PORT."""
         hinted = (host_port(host, member.rpartition(":")[2]) for host in self.hints for member in known)
