@@ -118,11 +118,10 @@ async def _verified(
     current = await installation.wait(client, seconds, progress)
     if current is None:
         return None
-    if any(part.name == standby.NAME and part.ready for part in current.parts):
-        current = await verification.check_standby(client, current, progress)
+    current = await verification.check_installation(client, cluster.access(topology), current, progress)
     for warning in current.warnings:
         progress(f"warning: {warning}")
-    return await verification.check_autoscaler(cluster.access(topology), current, verification.PROBE_ATTEMPTS)
+    return current
 
 
 def _check_alertmanager(notifications: Notifications) -> None:

@@ -124,7 +124,7 @@ def install(session: Session, /, timeout: float, output: str, **options: Any) ->
             await _revert_if_refused(client, current, earlier, timeout)
         if current is None or not current.ready:
             return current
-        return await _verify(session, client, chosen, current)
+        return await verification.check_installation(client, session.registry_config(), current, _progress, chosen)
 
     try:
         current = session.run(work)
@@ -160,16 +160,6 @@ async def _revert_if_refused(client: AsyncClient, current: Status, earlier: Sett
     raise click.ClickException(
         "\n".join((f"the earlier notification settings were put back, because {crash}", *outcome))
     )
-
-
-async def _verify(session: Session, client: AsyncClient, settings: Settings, current: Status) -> Status:
-    is_external = bool(settings.prometheus_url)
-    if not is_external:
-        current = await verification.check_targets(client, current, _progress)
-    if settings.grafana:
-        current = await verification.check_data_source(client, current, _progress, external=is_external)
-    current = await verification.check_standby(client, current, _progress)
-    return await verification.check_autoscaler(session.registry_config(), current, verification.PROBE_ATTEMPTS)
 
 
 @monitoring.command()

@@ -131,9 +131,7 @@ async def _verify(client: AsyncClient, cluster: ClusterConfig) -> None:
     current = await installation.wait(client, STANDBY_TIMEOUT_S, lambda _: None)
     if current is None:
         sys.exit("monitoring was uninstalled meanwhile: run the playbook again")
-    if current.ready:
-        current = await verification.check_standby(client, current, lambda _: None)
-    current = await verification.check_autoscaler(cluster, current, verification.PROBE_ATTEMPTS)
+    current = await verification.check_installation(client, cluster, current, lambda _: None)
     lines = [*(f"warning: {warning}" for warning in current.warnings), *replace(current, password="").lines()]
     sys.stdout.write("\n".join(lines))
     if not current.ready:

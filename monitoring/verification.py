@@ -16,7 +16,7 @@ from typing import Final
 
 from monitoring import autoscaler, standby, targets
 from monitoring.installation import POLL_S
-from monitoring.settings import INSTALLED_URL, NAMESPACE
+from monitoring.settings import INSTALLED_URL, NAMESPACE, Settings
 from monitoring.state import PORT, USER, Status
 from steersman.client import AsyncClient
 from steersman.config import ClusterConfig
@@ -30,6 +30,28 @@ SCRAPE_POLL_S: Final = 1.0
 PROBE_ATTEMPTS: Final = 10  # after an installation, a member takes a moment to see a new setting and a new pod
 HEALTH_PATH: Final = "/api/datasources/uid/prometheus/health"
 PROXY_PATH: Final = "/api/datasources/proxy/uid/prometheus"
+
+
+async def check_installation(
+    client: AsyncClient,
+    cluster: ClusterConfig,
+    current: Status,
+    progress: Callable[[str], None],
+    settings: Settings | None = None,
+) -> Status:
+    """Run the checks that follow an installation. Raises ApiError or ConfigError.
+
+    With `settings`, Prometheus and Grafana are checked too. Labs and playbooks, whose Prometheus is on a host, omit them.
+    """
+    if settings is not None:
+        is_external = bool(settings.prometheus_url)
+        if not is_external:
+            current = await check_targets(client, current, progress)
+        if settings.grafana:
+            current = await check_data_source(client, current, progress, external=is_external)
+    if any(part.name == standby.NAME and part.ready for part in current.parts):
+        current = await check_standby(client, current, progress)
+    return await check_autoscaler(cluster, current, PROBE_ATTEMPTS)
 
 
 async def check_targets(client: AsyncClient, current: Status, progress: Callable[[str], None]) -> Status:
