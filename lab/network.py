@@ -82,6 +82,9 @@ def plug(topology: Topology, host: Host) -> None:
         topology.switch,
     )
     setup = ["link set lo up", *_assign(topology.addresses(host.address), UPLINK), f"link set {UPLINK} up"]
+    if topology.routed_loopback and ":" not in host.address:
+        # A connection to a load balancer would come from 127.0.0.1, and could not be forwarded to another node.
+        setup.append(f"route add local {topology.routed_loopback} dev lo src {host.address} table local")
     if not topology.offline:
         setup.append(f"route add default via {SWITCH_ADDRESS}")
     _ip(setup, namespace)

@@ -11,10 +11,10 @@ from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Final, NoReturn
 
-from lab import cgroups, hosts
-from lab.cluster import CONNECT_TIMEOUT_S
+from lab import cgroups, hosts, network
+from lab.cluster import CONNECT_TIMEOUT_S, connect
 from lab.host_init import EXIT_MARK
-from lab.topology import GRPC_PORT, LOCALHOST, LabError, Topology
+from lab.topology import GRPC_PORT, LOCALHOST, REST_PORT, Host, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
@@ -104,6 +104,24 @@ async def leader(topology: Topology, client: AsyncClient) -> cluster_pb2.Cluster
             if error.reason not in ("ServiceUnavailable", "Timeout", "InternalError"):
                 raise LabError(f"the API rejected the lab's admin credentials: {error}") from error
         await asyncio.sleep(POLL_S)
+
+
+def can_elect_leader(topology: Topology) -> bool:
+    """Whether a majority of the control hosts runs, and the network is whole."""
+    running = [host for host in topology.controls if hosts.state(topology, host) == "running"]
+    return 2 * len(running) > len(topology.controls) and not network.cuts(topology)
+
+
+async def member_answers(topology: Topology, host: Host, timeout_s: float) -> None:
+    """Wait until a control host that was powered on listens, and the API has a leader. Raises LabError."""
+    try:
+        async with asyncio.timeout(timeout_s), connect(topology) as client:
+            while not hosts.listens(topology, host, REST_PORT):
+                await asyncio.sleep(WATCH_S)
+            await leader(topology, client)
+    except TimeoutError:
+        log = topology.host_directory(host) / "log"
+        raise LabError(f"{host.name} is on, but its API did not answer within {timeout_s:g} s: see {log}") from None
 
 
 async def nodes_ready(names: Iterable[str], client: AsyncClient, progress: Progress) -> None:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from monitoring.installation import Status
 
 LISTED_VOLUMES = 10
+START_TIMEOUT_S = 120.0
 MONITORING_OPTIONS = (
     "notify",
     "alertmanager_config",
@@ -316,7 +317,7 @@ def stop(name: str, grace_period: float, output: str) -> None:
 @click.command()
 @which_lab
 @click.argument("host", required=False)
-@timeout_option(120.0, "How long to wait for all nodes to become Ready.")
+@timeout_option(START_TIMEOUT_S, "How long to wait for all nodes to become Ready.")
 @format_option
 def start(name: str, host: str | None, timeout: float | None, output: str) -> None:
     """Resume a stopped lab, or power on one of its hosts.
@@ -328,14 +329,21 @@ def start(name: str, host: str | None, timeout: float | None, output: str) -> No
       steer lab start
       steer lab start node-1
     """
-    from lab import cluster  # noqa: PLC0415
+    from lab import cluster, readiness  # noqa: PLC0415
+    from lab.patience import patience  # noqa: PLC0415
 
     if host is None:
         cluster.load(name)  # unlike `up`, this never creates a lab
         _bring_up(name, {}, timeout, output)
         return
     topology = cluster.load_running(name)
-    cluster.start(topology, topology.host(host))
+    started = topology.host(host)
+    cluster.start(topology, started)
+    if started in topology.controls:
+        if readiness.can_elect_leader(topology):
+            asyncio.run(readiness.member_answers(topology, started, timeout or patience(START_TIMEOUT_S)))
+        else:
+            click.echo("not waiting for the API, because other control hosts are down or the network is cut", err=True)
     print_outcome(output, {"name": name, "host": host, "state": "running"}, f"host/{host} started in lab {name}")
 
 

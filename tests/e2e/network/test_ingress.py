@@ -72,6 +72,8 @@ def test_the_guestbook_opens_at_every_node(lab: Lab, namespace: str) -> None:
             lambda node=node: "says frontend" in lab.on(lab.members[0], plain % node.address, check=False),
             f"the guestbook opens at {node.name}",
         )
+    repeated = f"for i in $(seq 10); do {plain % address()} || exit; done"
+    assert lab.on(lab.topology.workers[0].name, repeated).count("says frontend") == 10, "at that address, from a node"
     eventually(
         lambda: "returns 200" in lab.run("why", f"https://{HOST}:8443/", "-n", namespace).stdout,
         "every node's proxy serves the Gateway too",

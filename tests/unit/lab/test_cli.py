@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -85,3 +86,23 @@ def test_in_a_terminal_a_lab_that_was_not_named_is_deleted_only_after_a_yes(monk
     monkeypatch.setattr(confirmation, "sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True)))
     CliRunner().invoke(lab, ["down", *flags], input="\n")
     assert names == ["lab"] * deleted
+
+
+@pytest.mark.parametrize(
+    ("host", "running", "waits"),
+    [
+        ("control-1", ["control-1", "control-2"], True),
+        ("control-1", ["control-1"], False),
+        ("node-1", ["control-1", "control-2"], False),
+    ],
+)
+def test_starting_a_control_host_waits_for_the_api_if_it_can_answer(monkeypatch, host, running, waits):
+    monkeypatch.setattr(cluster, "load_running", lambda name: Topology(name, control=3))
+    monkeypatch.setattr(cluster, "start", lambda *_: None)
+    monkeypatch.setattr("lab.hosts.state", lambda _, other: "running" if other.name in running else "off")
+    monkeypatch.setattr("lab.hosts.listens", lambda *_: False)
+    monkeypatch.setattr("lab.network.cuts", lambda _: [])
+    monkeypatch.setattr("lab.readiness.connect", lambda _: nullcontext(), raising=False)
+    result = CliRunner().invoke(lab, ["start", host, "--name", "lab", "--timeout", "0.01s"])
+    assert ("started in lab" in result.output) != waits
+    assert ("its API did not answer" in result.output) == waits

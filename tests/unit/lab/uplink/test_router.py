@@ -1,0 +1,24 @@
+"""Which of the user's variables reach the credential helpers that a lab runs."""
+
+from __future__ import annotations
+
+import pytest
+
+from lab.uplink import router
+from steersman_cli.machine import invoker
+
+
+@pytest.mark.parametrize(
+    ("name", "is_passed"),
+    [
+        ("AWS_ACCESS_KEY_ID", True),
+        ("AWS_SECRET_ACCESS_KEY", True),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", True),
+        ("AZURE_CLIENT_SECRET", True),
+        ("GOOGLE_APPLICATION_CREDENTIALS", True),
+        ("RESTIC_PASSWORD", False),
+    ],
+)
+def test_a_credential_helper_gets_the_cloud_keys_of_the_environment(monkeypatch, name, is_passed):
+    monkeypatch.setattr("os.environ", {name: "made-up"})
+    assert (router.environment(invoker.current()).get(name) == "made-up") == is_passed
