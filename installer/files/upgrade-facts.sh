@@ -16,3 +16,8 @@ fact apparmor_profile sed 's/ ([a-z]*)$//' /sys/kernel/security/apparmor/profile
 fact firewall ufw status
 fact firewall firewall-cmd --state
 fact interface ls /sys/class/net
+fact cgroup_v2 ls /sys/fs/cgroup/cgroup.controllers
+fact crun command -v crun
+# Only the variable's name, because a proxy's URL can contain a password.
+member=$(systemctl show --property=MainPID --value steersman-control 2>/dev/null)
+fact control_proxy sed -n -z 's/^\(https_proxy\)=..*/\1/Ip' "/proc/${member:-0}/environ" | tr -d '\0'

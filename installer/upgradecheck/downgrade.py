@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from functools import partial
 from typing import Final
 
+from installer.upgradecheck import podfields, workloads
 from installer.upgradecheck.report import Finding, Report
-from installer.upgradecheck.state import label
+from installer.upgradecheck.state import Cluster, label, pages
 from steersman.client import AsyncClient
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Pod, Service
-from steersman.types.storage import PersistentVolume, StorageClass
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common import foreign
 from steersman_common.checks.findings import Status
 from steersman_common.cluster import versions
@@ -19,11 +21,14 @@ from steersman_common.foreign.values import TRAEFIK_CLASS
 from steersman_common.network import nodebalancer
 from steersman_common.network.ipfamilies import IPV6
 from steersman_common.newdefaults import DEFAULTS, Default
+from steersman_common.pods import exits
 from steersman_common.pods.agentfeatures import FEATURES, Feature, features_of
 from steersman_common.pods.containeroptions import RECENT_SINCE, valid_options_of
 from steersman_common.volumes import trash
+from steersman_common.volumes.data import HELD
 
 Find = Callable[[AsyncClient, Namespace], AsyncIterator[str]]  # describes the objects that depend on a feature
+Describe = Callable[[Pod], Iterator[str]]  # says what would happen to a pod, as the rest of a sentence
 
 
 async def _k3s(client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -64,16 +69,40 @@ async def _ipv6(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]
             yield f"{label('node', node)} has the pod range {cidr}"
 
 
-async def _container_options(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
-    for pod in await client.list(Pod):
-        if not pod.finished and (keys := valid_options_of(pod).recent_keys()):
-            yield f"{label('pod', pod)} would lose the effect of {', '.join(keys)} when its container next starts"
+async def _pods(describe: Describe, client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    """Examine every workload's template, and the unfinished pods, which may be from an earlier template."""
+    documents: dict[str, list[Document] | str] = {}
+    for kind in workloads.KINDS:
+        documents[kind.partition(".")[0]] = [item async for page in pages(client, kind) for item in page]
+    cluster = Cluster(set(), {}, documents)
+    pods = {workload.label: workload.pod for workload in workloads.workloads(cluster)}
+    pods |= {label("pod", pod): pod for pod in cluster.views("pods", Pod) if not pod.finished}
+    for name, pod in pods.items():
+        for effect in describe(pod):
+            yield f"{name} {effect}"
 
 
-async def _agent_feature(feature: Feature, client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
-    for pod in await client.list(Pod):
-        if not pod.finished and feature in features_of(pod.spec.to_dict()):
-            yield f"{label('pod', pod)} would lose the effect of {feature.name} when its container next starts"
+def _container_options(pod: Pod) -> Iterator[str]:
+    if keys := valid_options_of(pod).recent_keys():
+        yield f"would lose the effect of {', '.join(keys)} when its container next starts"
+
+
+def _agent_feature(feature: Feature, pod: Pod) -> Iterator[str]:
+    if feature in features_of(pod.spec.to_dict()):
+        yield f"would lose the effect of {feature.name} when its container next starts"
+
+
+async def _held_claims(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for claim in await client.list(PersistentVolumeClaim):
+        if reason := claim.metadata.annotations.get(HELD):
+            yield f"{label('pvc', claim)} would be given to new pods, although it is held: {reason}"
+
+
+async def _exited_services(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    async for page in pages(client, "replicasets.apps"):
+        for replica_set in map(KubeObject.from_dict, page):
+            if exits.recorded(replica_set.metadata.annotations):
+                yield f"{label('replicaset', replica_set)} has exited, and would run again once its pod is gone"
 
 
 async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -88,11 +117,18 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "load-balancer-on-nodes": (_load_balancers, "use node ports, or give the members --load-balancer-addresses"),
     "volume-trash": (_trash, "restore or erase the trashed volumes, and run `steer volume trash --period 0`"),
     "ipv6": (_ipv6, "IPv6 cannot be turned off, so keep this release or restore a backup from before IPv6"),
-    "container-options": (_container_options, "stop these Compose services, or remove the keys and run `up`"),
+    "container-options": (
+        partial(_pods, _container_options),
+        "remove the keys and run `steer compose up`, or take these services down",
+    ),
+    "probe-variables": (partial(_pods, podfields.probe_variables), "write the values into the probes' commands"),
+    "nested-mounts": (partial(_pods, podfields.nested_mounts), "combine the volumes in one projected volume"),
+    "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
+    "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
     **{
         feature.check: (
-            partial(_agent_feature, feature),
-            f"replace these pods with ones that do not use `{feature.name}`",
+            partial(_pods, partial(_agent_feature, feature)),
+            f"remove `{feature.name}` from these workloads, and replace their pods",
         )
         for feature in FEATURES
     },
@@ -102,6 +138,10 @@ SINCE: Final = {
     **{feature.check: feature.since for feature in FEATURES},
     "container-options": RECENT_SINCE,
     "ipv6": "0.4.0",
+    "probe-variables": "0.7.0",
+    "nested-mounts": "0.7.0",
+    "held-claims": "0.7.0",
+    "exited-services": "0.7.0",
 }
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
+from typing import Final
 
 import click
 
@@ -21,6 +22,8 @@ from steersman import quantity
 from steersman_common.annotations import FENCING
 from steersman_common.nodes.nodelabels import may_label
 from steersman_common.pods.resources import total_requests
+
+DISK_MARGIN: Final = 0.05  # with less room than this above the threshold, a large image or a backup may not fit
 
 
 @cache
@@ -120,3 +123,28 @@ def registry_roles(cluster: Cluster) -> Iterator[Affected]:
             can_push = set(rule["verbs"]) - {"get", "head"}
             if can_push and any(url.startswith("/v2") for url in rule.get("nonResourceURLs") or ()):
                 yield Affected(f"clusterrole/{role['metadata']['name']}")
+
+
+def disk_reserve(cluster: Cluster) -> Iterator[Affected]:
+    """Find the disks that have less than DISK_MARGIN of their size left above a hard eviction threshold."""
+    for node in cluster.nodes:
+        if not (stats := cluster.summary(node.name).get("node")):
+            continue
+        thresholds = _pressure_settings(cluster.agent_flags(node.name)).hard
+        for signal, disk in (("nodefs.available", stats["fs"]), ("imagefs.available", stats["runtime"]["imageFs"])):
+            free = disk["availableBytes"]
+            capacity = disk["capacityBytes"]
+            if signal in thresholds and free < thresholds[signal].of(capacity) + DISK_MARGIN * capacity:
+                usage = f"{signal} is {free / capacity:.1%}, and its threshold is {thresholds[signal].text}"
+                yield Affected(f"node/{node.name}: {usage}")
+
+
+def crun(cluster: Cluster) -> Iterator[Affected]:
+    """Find the nodes whose agent has chosen crun by itself."""
+    for name, facts in cluster.facts([node.name for node in cluster.nodes]):
+        if (
+            facts.values("crun")
+            and facts.values("cgroup_v2")
+            and not cluster.agent_flags(name).get("--default-runtime")
+        ):
+            yield Affected(f"node/{name}")

@@ -5,7 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from installer.upgradecheck import celrules, controllers, network, nodes, refusals, webhooks, workloads
+from installer.upgradecheck import (
+    celrules,
+    controllers,
+    metrics,
+    network,
+    nodes,
+    refusals,
+    storage,
+    webhooks,
+    workloads,
+)
 from installer.upgradecheck.state import Affected, Cluster
 
 # The kinds that the checks read, each with a field selector.
@@ -13,6 +23,7 @@ KINDS: Final = dict.fromkeys(
     (
         *workloads.KINDS,
         *workloads.CEL_KINDS,
+        *storage.KINDS,
         celrules.BINDINGS,
         controllers.BUDGETS,
         "namespaces",
@@ -274,6 +285,44 @@ CHECKS: Final = {
             webhooks.webhook_paths,
             "A webhook's path loses its final slash and repeated slashes, as in Kubernetes",
             "make sure that the webhook's server answers at the new path too",
+        ),
+        Check(
+            webhooks.member_proxy,
+            "A member's HTTPS_PROXY applies to the URLs of webhooks and OIDC",
+            "add the hosts that the proxy cannot reach to the members' NO_PROXY",
+        ),
+        Check(
+            nodes.disk_reserve,
+            "Image pulls, pushes, snapshots and backups fail instead of using the space of pods or the trash",
+            "free some space, or give the upgraded agent lower thresholds with --eviction-hard",
+        ),
+        Check(
+            nodes.crun,
+            "New containers run under runc, also where crun is installed",
+            "keep crun installed while older containers run. To go on using it, give the agent --default-runtime crun",
+        ),
+        Check(
+            storage.unshared_volumes,
+            "These clones or restored volumes have a shared class, but only one node can use them",
+            "after the upgrade, run `steer why OBJECT`, which explains the claim's condition StorageClassMismatch",
+        ),
+        Check(
+            storage.compose_volumes,
+            "Compose keeps an image's VOLUME in a claim, which ties the service to one node. Running containers have "
+            "no such claim, so `up`, `stop` and `restart` refuse to replace one that has files there. After the next "
+            "`up`, a finished service stays finished when its pod is drained or lost",
+            "if a command refuses, save the data, run `steer compose stop --discard-data SERVICE` and `up`, and "
+            "restore the data. Upgrade `steer` everywhere: the `start` of 0.6.0 does not run a finished service again",
+        ),
+        Check(
+            metrics.doubled_metrics,
+            "A pod and its Service are scraped once, so rates that were doubled fall to their true value",
+            "check the autoscalers' targets and the alerts that you chose for the doubled value",
+        ),
+        Check(
+            metrics.external_prometheus,
+            "A repeated `steer monitoring install` keeps --prometheus-url",
+            "to switch to an installed Prometheus, pass `--prometheus-url none`",
         ),
     ),
 }

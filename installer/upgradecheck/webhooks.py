@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from urllib.parse import urlsplit
 
 from control.api.webhooks.client import cleaned_path, display_url
+from installer.flags import Flags
 from installer.upgradecheck.state import Affected, Cluster, label
 from steersman.document import Document
 from steersman.types import KubeObject
@@ -17,6 +18,18 @@ def webhook_paths(cluster: Cluster) -> Iterator[Affected]:
         path = urlsplit(display_url(config)).path or "/"
         if cleaned_path(path) != path:
             yield Affected(f"{owner}: {path} becomes {cleaned_path(path)}")
+
+
+def member_proxy(cluster: Cluster) -> Iterator[Affected]:
+    """Find the webhooks with a URL and the OIDC settings, if a member has HTTPS_PROXY."""
+    users = [f"{owner}: {display_url(config)}" for owner, config in _client_configs(cluster) if config.get("url")]
+    for name, facts in cluster.facts(cluster.members):
+        if not facts.values("control_proxy"):
+            continue
+        yield from map(Affected, users)
+        flags = facts.flags("control") or Flags()
+        if issuer := flags.get("--oidc-issuer-url"):
+            yield Affected(f"member {name}: OIDC with {issuer}")
 
 
 def _client_configs(cluster: Cluster) -> Iterator[tuple[str, Document]]:

@@ -13,12 +13,15 @@ from installer import upgrade
 from installer.commands.upgradecheck import Checks
 from installer.upgradecheck import downgrade
 from steersman.errors import unavailable
-from steersman.types import Namespace, Node, ObjectMeta, Pod
+from steersman.types import Namespace, Node, ObjectMeta
 from steersman.version import VERSION
 from steersman_cli.machine import sshcommand
 from steersman_common.network import proxyhealth
 from steersman_common.newdefaults import API_OVER_IPV6
+from steersman_common.pods import exits
 from steersman_common.pods.containeroptions import CONTAINER_OPTIONS
+from steersman_common.volumes.data import HELD
+from tests.support.clusters import bootstrapped
 from tests.unit.installer.checks import checks
 
 
@@ -102,30 +105,75 @@ async def test_losing_the_mesh_that_fails_closed_is_a_warning():
     assert "accept connections from outside the mesh" in report.findings[0].objects[0]
 
 
-async def test_a_pod_in_another_pods_network_stops_a_rollback():
-    options = {CONTAINER_OPTIONS: '{"joins": {"network": {"labels": {}}}}'}
-    client = AsyncMock()
-    client.list.return_value = [Pod.from_dict({"metadata": {"name": "client", "annotations": options}})]
-    report = await downgrade.examine(client, ["container-options"], [])
-    assert report.errors == ["container-options"]
-    assert "would lose the effect of network_mode" in report.findings[0].objects[0]
-
-
 @pytest.mark.parametrize(("value", "warnings"), [("true", ["api-over-ipv6"]), ("false", [])])
 async def test_losing_the_api_over_ipv6_is_a_warning_unless_it_is_turned_off(value, warnings):
-    client = AsyncMock()
-    client.list.return_value = []
-    client.get.return_value = Namespace(metadata=ObjectMeta(annotations={API_OVER_IPV6: value}))
+    client = await bootstrapped({API_OVER_IPV6: value})
     report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.5.0"), [])
     assert ([finding.check for finding in report.findings], report.errors) == (warnings, [])
 
 
-async def test_a_pod_with_variables_from_a_file_stops_a_rollback_whatever_the_defaults():
-    variable = {"name": "TOKEN", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "env", "key": "TOKEN"}}}
-    pod = Pod.from_dict({"metadata": {"name": "web"}, "spec": {"containers": [{"name": "c", "env": [variable]}]}})
-    client = AsyncMock()
-    client.list.side_effect = lambda kind: [pod] if kind is Pod else []
-    client.get.return_value = Namespace()
+def workload(kind, container, annotations=None):
+    """A Pod, a Deployment without replicas, or an idle CronJob."""
+    volumes = [{"name": "files", "configMap": {"name": "files"}}, {"name": "data", "emptyDir": {}}]
+    containers = [{"name": "c", "image": "app", **container}]
+    metadata = {"name": "web", "namespace": "default"}
+    template = {
+        "metadata": {"labels": {"app": "web"}, "annotations": annotations or {}},
+        "spec": {"containers": containers, "volumes": volumes},
+    }
+    if kind == "Pod":
+        return {"apiVersion": "v1", "kind": kind, **template, "metadata": template["metadata"] | metadata}
+    if kind == "Deployment":
+        spec = {"replicas": 0, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+        return {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec}
+    template["spec"]["restartPolicy"] = "Never"
+    spec = {"schedule": "@daily", "jobTemplate": {"spec": {"template": template}}}
+    return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec}
+
+
+async def errors_of_rollback(document):
+    """Return the objects that stop a rollback to version 0.5.0, by check."""
+    client = await bootstrapped({})
+    await client.create(document)
     report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.5.0"), [])
-    assert report.errors == ["file-key-ref"]
-    assert "would lose the effect of fileKeyRef" in report.findings[0].objects[0]
+    assert not report.not_checked
+    return {finding.check: finding.objects for finding in report.findings if finding.check in report.errors}
+
+
+FROM_FILE = {"name": "TOKEN", "valueFrom": {"fileKeyRef": {"volumeName": "data", "path": "env", "key": "TOKEN"}}}
+PROBE = {"readinessProbe": {"exec": {"command": ["pg_isready", "-p", "$(PORT)"]}}}
+FILES = {"name": "files", "mountPath": "/etc/app"}
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Deployment", "CronJob"])
+@pytest.mark.parametrize(
+    ("check", "container", "annotations"),
+    [
+        ("file-key-ref", {"env": [FROM_FILE]}, {}),
+        ("container-options", {}, {CONTAINER_OPTIONS: '{"joins": {"network": {"labels": {"app": "vpn"}}}}'}),
+        ("probe-variables", {**PROBE, "env": [{"name": "PORT", "value": "5432"}]}, {}),
+        ("nested-mounts", {"volumeMounts": [FILES, {"name": "data", "mountPath": "/etc/app/data"}]}, {}),
+    ],
+)
+async def test_a_field_that_the_older_release_ignores_stops_a_rollback(kind, check, container, annotations):
+    errors = await errors_of_rollback(workload(kind, container, annotations))
+    assert list(errors) == [check]
+    assert errors[check][0].startswith(f"{kind.lower()}/web -n default ")
+
+
+async def test_a_shell_command_and_a_mount_beside_a_config_map_do_not_stop_a_rollback():
+    container = {**PROBE, "volumeMounts": [FILES, {"name": "data", "mountPath": "/etc/application"}]}
+    assert not await errors_of_rollback(workload("Pod", container))
+
+
+async def test_a_held_claim_stops_a_rollback():
+    metadata = {"name": "data", "namespace": "default", "annotations": {HELD: "its copy is outdated"}}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
+    assert list(await errors_of_rollback(claim)) == ["held-claims"]
+
+
+async def test_an_exited_compose_service_stops_a_rollback():
+    replica_set = workload("Deployment", {}) | {"kind": "ReplicaSet"}
+    replica_set["metadata"]["annotations"] = {exits.EXITED: '{"web-abcde": 0}'}
+    assert list(await errors_of_rollback(replica_set)) == ["exited-services"]

@@ -15,6 +15,7 @@ from installer.upgradecheck.report import examine, judge
 from installer.upgradecheck.state import Cluster
 from installer.upgradecheck.table import KINDS
 from steersman.version import VERSION
+from steersman_common.volumes import local
 from tests.support.clusters import new_cluster
 from tests.support.objects import pod
 from tests.unit.installer.checks import CASES, UNAFFECTED
@@ -68,7 +69,7 @@ def secured(*tls):
 
 @pytest.mark.parametrize("name", CASES)
 def test_only_the_matching_check_reports_an_object(name):
-    assert list(results(old_cluster(*CASES[name]))) == [name]
+    assert list(results(old_cluster(*CASES[name]))) == ([name, "compose-volumes"] if name == "compose" else [name])
 
 
 CONFINED = app(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"}})
@@ -88,8 +89,8 @@ FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "ro
         (old_cluster(secured(HOSTLESS, {"secretName": "other"})), {"ingress-certificates": "warning"}),
         (old_cluster(secured(LISTED, HOSTLESS)), {}),
         (old_cluster(secured(HOSTLESS)), {}),
-        (old_cluster(free_percent=15), {}),
-        (old_cluster(free_percent=14), {"eviction": "error"}),
+        (old_cluster(free_percent=15), {"disk-reserve": "warning"}),
+        (old_cluster(free_percent=14), {"eviction": "error", "disk-reserve": "warning"}),
         (old_cluster(free_percent=14, facts="node_flags=--offline --eviction-hard 'imagefs.available<5%'"), {}),
         (old_cluster(app(memory="668Mi")), {}),
         (old_cluster(app(memory="669Mi")), {"reserved-memory": "warning"}),
@@ -130,8 +131,8 @@ def test_incomplete_checks_are_named_and_do_not_stop_the_upgrade():
     report = judge(cluster)
     assert report.not_checked == {
         "cannot list servicecidrs: forbidden": ["service-cidrs"],
-        "cannot read the usage of node node-1: it is off": ["eviction", "pod-pids"],
-        "cannot examine host node-1: no route to node-1": ["firewall", "pod-network-sources"],
+        "cannot read the usage of node node-1: it is off": ["eviction", "pod-pids", "disk-reserve"],
+        "cannot examine host node-1: no route to node-1": ["firewall", "pod-network-sources", "member-proxy", "crun"],
         "the check failed with KeyError('spec')": ["policy-sandbox"],
     }
     assert not report.stops_upgrade
@@ -206,3 +207,56 @@ def test_claim_templates_with_owners_are_named():
     )
     cluster.versions = {(0, 5, 0)}
     assert results(cluster) == {"claim-template-owners": "warning"}
+
+
+def service(name, namespace="default", **fields):
+    metadata = {"name": name, "namespace": namespace, "annotations": fields.pop("annotations", {})}
+    return {"kind": "Service", "metadata": metadata, "spec": fields}
+
+
+def shared_class(**parameters):
+    return {"kind": "StorageClass", "metadata": {"name": "shared"}, "provisioner": local.PROVISIONER, **parameters}
+
+
+SCRAPE = {"prometheus.io/scrape": "true"}
+SCRAPED = app(metadata={"annotations": SCRAPE, "labels": {"app": "web"}})
+GRAFANA = service("grafana", "steersman-monitoring")
+CRUN = "crun=/usr/bin/crun\ncgroup_v2=/sys/fs/cgroup/cgroup.controllers\n"
+WEBHOOK = {
+    "kind": "ValidatingWebhookConfiguration",
+    "metadata": {"name": "hook"},
+    "webhooks": [{"name": "hook.test", "clientConfig": {"url": "https://hook.test/check"}}],
+}
+OIDC = "control_flags=--oidc-issuer-url=https://login.test\n"
+CLONE = {
+    "kind": "PersistentVolume",
+    "metadata": {"name": "clone"},
+    "spec": {"storageClassName": "shared", "local": {}, "claimRef": {"name": "data", "namespace": "shop"}},
+}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        (old_cluster(free_percent=20), []),
+        (old_cluster(free_percent=19), ["disk-reserve"]),
+        (old_cluster(facts=CRUN), ["crun"]),
+        (old_cluster(facts="crun=/usr/bin/crun"), []),
+        (old_cluster(facts=CRUN + "node_flags=--default-runtime crun"), []),
+        (old_cluster(WEBHOOK, facts=OIDC), []),
+        (old_cluster(facts="control_proxy=HTTPS_PROXY"), []),
+        (old_cluster(WEBHOOK, facts="control_proxy=HTTPS_PROXY"), ["member-proxy"]),
+        (old_cluster(facts=OIDC + "control_proxy=HTTPS_PROXY"), ["member-proxy"]),
+        (old_cluster(SCRAPED, service("web", annotations=SCRAPE, selector={"app": "web"})), ["doubled-metrics"]),
+        (old_cluster(SCRAPED, service("web", annotations=SCRAPE, selector={"app": "other"})), []),
+        (old_cluster(SCRAPED, service("web", selector={"app": "web"})), []),
+        (old_cluster(GRAFANA), ["external-prometheus"]),
+        (old_cluster(GRAFANA, service("prometheus", "steersman-monitoring")), []),
+        (old_cluster(CLONE, shared_class(parameters={"shared": "true"})), ["unshared-volumes"]),
+        (old_cluster(CLONE, shared_class()), []),
+        (old_cluster(*CASES["compose"]), ["compose-volumes"]),
+    ],
+)
+def test_the_changes_after_version_0_6_0_are_found(cluster, expected):
+    cluster.versions = {(0, 6, 0)}
+    assert list(results(cluster)) == expected
