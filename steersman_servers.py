@@ -52,6 +52,7 @@ ENTRIES: Final = {
     "reconnect_cluster": "installer.commands.recovery:reconnect",
     "recover_cluster": "installer.commands.recovery:recover",
     "installer_step": "installer.steps:main",
+    "restart_announcement": "installer.announcement:main",
     "pack_release": "installer.packing:main",
     "create_cluster": "lab.commands.clusters:create",
     "list_clusters": "lab.commands.clusters:list_clusters",

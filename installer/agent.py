@@ -101,23 +101,28 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     services.start(host, AGENT)
     services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
-    _withdraw_announcement(host, name)
+    withdraw_announcement(host, name)
 
 
 def announce_restart(host: Host, name: str) -> None:
     """Delay evictions, because an agent that starts slowly looks like a lost node."""
+    error = try_to_announce_restart(host, name)
+    if error and not host.layout.token.exists():  # a node that has to join again is already lost
+        host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
+
+
+def try_to_announce_restart(host: Host, name: str) -> str:
+    """Return why the restart could not be announced, or ""."""
     now = rfc3339(SystemClock().now())
 
     def announce(client: Client) -> None:
         host.write(host.layout.announced_restart, now)
         client.patch(Node, name, {"metadata": {"annotations": {AGENT_RESTARTED_AT: now}}})
 
-    error = _as_node(host, announce)
-    if error and not host.layout.token.exists():  # a node that has to join again is already lost
-        host.warn(f"cannot announce the agent's restart ({error}): if it is slow, the pods of {name} are evicted")
+    return _as_node(host, announce)
 
 
-def _withdraw_announcement(host: Host, name: str) -> None:
+def withdraw_announcement(host: Host, name: str) -> None:
     """Remove the Node's announcement if it has the time that the installer wrote."""
     record = host.layout.announced_restart
 

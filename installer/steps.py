@@ -17,7 +17,7 @@ from control.ca import files
 from control.ca.certificates import CertificateError, server_names
 from control.config.member import ConfigError
 from control.member.joining import has_log
-from installer import agent, member, preflight, release, rollback, services, system, units
+from installer import agent, member, preflight, release, rollback, services, system, units, upgradeorder
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, prepare_environment, run
 from installer.settings import Settings, check_not_reserved
@@ -135,6 +135,8 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     if not request.token and agent.needs_token(host, request.name):
         host.changes.append("join the cluster")
         return {"needs_token": True}
+    if not host.dry_run:  # in check mode, the members have not been upgraded either
+        upgradeorder.check(host, host.layout.releases / request.release)
     _activate(host, request, AGENT, flags)
     agent.configure(host, flags, request.token, request.pods_cgroup)
     if host.dry_run:

@@ -10,9 +10,11 @@ needs the runtime that started it until it ends. After pigz or igzip is removed,
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from string import Template
 from typing import Final
 
 from installer import services
@@ -20,6 +22,7 @@ from installer.host import FILES, Host, InstallError, run
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
 from steersman_common.transport import http2library
+from steersman_common.transport.tls import SYSTEM_BUNDLES
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
 SYSCTLS: Final[Mapping[str, object]] = {
@@ -41,9 +44,9 @@ NETWORKD_FILE: Final = "systemd/networkd.conf.d/steersman.conf"
 NETWORKD_LINKS_FILE: Final = "systemd/network/00-steersman.network"
 NETWORK_MANAGER_FILE: Final = "NetworkManager/conf.d/steersman.conf"
 NEEDRESTART_FILE: Final = "needrestart/conf.d/steersman.conf"
+NEEDRESTART_HOOK: Final = "needrestart/restart.d/steersman-node.service"
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
-CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
 OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
 USED_PACKAGES: Final = ("ca-certificates", "iproute2", "restic", http2library.APT_PACKAGE)
 USED_ON_NODES: Final = (
@@ -69,7 +72,7 @@ def _missing_optional_packages(*, runs_pods: bool, runs_member: bool) -> list[st
         missing.append("restic")
     if runs_member:
         missing += _missing_http2_library()
-    if not any(map(Path.exists, CA_BUNDLES)):
+    if not any(Path(bundle).exists() for bundle in SYSTEM_BUNDLES):
         missing.append("ca-certificates")
     if not any(map(packages.find, TIME_DAEMONS)) and not shutil.which("systemd-timesyncd", path=SYSTEMD_PROGRAMS):
         missing.append("chrony")
@@ -204,10 +207,14 @@ def _configure_network_managers(host: Host) -> None:
 
 
 def _configure_needrestart(host: Host) -> None:
-    """Keep library updates from restarting the pods, also if needrestart is installed later or after a rollback."""
+    """Keep library updates from restarting or evicting the pods, also if needrestart is installed later."""
     path = host.layout.units.parent.parent / NEEDRESTART_FILE
     host.directory(path.parent)
     host.write(path, (FILES / "needrestart.conf").read_text())
+    hook = host.layout.units.parent.parent / NEEDRESTART_HOOK
+    python = shlex.quote(str(host.layout.current / "bin" / "python3"))
+    host.directory(hook.parent)
+    host.write(hook, Template((FILES / "needrestart-agent.sh").read_text()).substitute(python=python), mode=0o755)
 
 
 def _needs_clock_timer() -> bool:

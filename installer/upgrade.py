@@ -21,7 +21,7 @@ from typing import Any, Final
 
 import msgspec
 
-from installer import agent, firewall, member, packing, release, services, system, units
+from installer import agent, firewall, member, packing, release, services, system, units, upgradeorder
 from installer import rollback as saved
 from installer.flags import Flags
 from installer.host import Host, InstallError
@@ -121,6 +121,8 @@ def _works(host: Host, servers: dict[str, Flags]) -> bool:
 def switch(host: Host, directory: Path, timeout_s: float, *, rollback: bool = False) -> dict[str, Any]:
     """Run this host's servers from another release. Raises InstallError, after going back to the old release."""
     layout, servers = host.layout, installed_servers(host)
+    if not rollback:
+        upgradeorder.check(host, directory)
     journal = _plan(host, servers, directory.name, rollback=rollback)
     origin = layout.releases / journal.origin
     before, after = Release.read(origin), Release.read(directory)

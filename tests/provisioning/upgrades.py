@@ -15,6 +15,7 @@ import difflib
 import json
 import multiprocessing
 import os
+import re
 import shlex
 import shutil
 import ssl
@@ -26,6 +27,7 @@ from pathlib import Path
 import pytest
 
 from control.ca.files import PkiFolder
+from installer.system import NEEDRESTART_HOOK
 from installer.upgradecheck import downgrade
 from lab.balancer import enter_network
 from lab.drill.applications import pod
@@ -45,6 +47,7 @@ STEPS = ("install", "fill", "check", "mix", "lead", "upgrade", "rollback")
 CONFIGURATION = """
 GLOBIGNORE='/etc/needrestart/*/*'  # this file stays, because it also protects an older release's pods
 tail -n +1 /etc/systemd/system/steersman-{control,node}.service /etc/{*,*/*}/*steersman.{conf,network}"""
+HOST_FINDINGS = {"crun", "disk-reserve"}
 DROP_INS = "/run/systemd/system/steersman-node.service.d"
 SLOW_START = rf"mkdir -p {DROP_INS} && printf '[Service]\nExecStartPre=sleep 20\n' >{DROP_INS}/slow.conf"
 RUNNING_VERSIONS = """
@@ -116,12 +119,17 @@ class Trial:
         self._applications.create()
 
     def check(self) -> None:
-        """The upgrade checks are complete, and find nothing."""
-        assert "found nothing" in (report := self._upgrade("--check")), report
+        """The upgrade checks are complete, and find nothing but facts about this machine."""
+        report = self._upgrade("--check")
+        findings = set(re.findall(r"^(?:warning|error): ([\w-]+)", report, re.MULTILINE))
+        assert findings <= HOST_FINDINGS, report
 
     def mix(self) -> None:
-        """Upgrade one host. A new member and a new agent then run under an old leader."""
+        """Upgrade one host, which cannot be a node. A new member and a new agent then run under an old leader."""
         with self._applications.undisturbed():
+            node = self.nodes[-1]
+            refusal = self.site.on(node, f"! {self._unpack(RELEASE, 'new', node)} cluster upgrade 2>&1")
+            assert "upgrade the control hosts first" in refusal, refusal
             self.site.on(self.first, f"{self._unpack(RELEASE, 'new', self.first)} cluster upgrade")
             self._elect(self.hosts[1])
         self._expect_upgraded(self.first)
@@ -149,7 +157,7 @@ class Trial:
                 self._applications.client.create(pod("labelled", securityContext={"seLinuxOptions": {"level": "s0"}}))
 
     def upgrade(self) -> None:
-        """Upgrade the other hosts, one with a slow agent, and adopt the newer defaults that allow a rollback."""
+        """Upgrade the other hosts, adopt the defaults that allow a rollback, and let needrestart restart a slow agent."""
         self.site.on(self.nodes[-1], SLOW_START)
         with self._applications.undisturbed():
             if self.ansible:
@@ -158,6 +166,7 @@ class Trial:
                 self._upgrade(str(RELEASE))
             offered = {row["name"] for row in json.loads(self.site.steer("cluster", "defaults", "-ojson"))["defaults"]}
             self.site.steer("cluster", "defaults", *(f"--adopt={name}" for name in offered - downgrade.CHECKS.keys()))
+            self.site.on(self.nodes[-1], f"/etc/{NEEDRESTART_HOOK}")
         self.site.on(self.nodes[-1], f"rm {DROP_INS}/slow.conf")
         assert "agent-restarted-at" not in self.site.steer("get", "nodes", "-ojson")
         self._expect_upgraded(*self.hosts)

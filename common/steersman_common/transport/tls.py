@@ -9,7 +9,12 @@ from pathlib import Path
 from typing import Final
 
 # Pythons from conda, uv and python.org do not look where the system keeps its CA certificates.
-SYSTEM_BUNDLES: Final = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
+SYSTEM_BUNDLES: Final = (
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora 44 has none of the others
+    "/etc/ssl/cert.pem",
+)
 
 
 def client_context(ca_pem: str | None = None) -> ssl.SSLContext:

@@ -106,3 +106,26 @@ def test_a_runtime_that_came_with_docker_is_protected_from_autoremove(monkeypatc
     monkeypatch.setattr(system, "run", lambda *words, **_: commands.append(words) or "containerd\ndocker-cli\nrunc\n")
     system._keep_packages(Host(), runs_pods=True)
     assert commands[-1] == ("apt-mark", "manual", "containerd", "runc")
+
+
+@pytest.mark.parametrize(
+    ("python_status", "expected"),
+    [(0, ["make", "steersman-node.service", "withdraw"]), (1, ["make", "steersman-node.service"])],
+    ids=["announced", "after a rollback"],
+)
+def test_needrestart_announces_the_agents_restart(tmp_path, python_status, expected):
+    host = Host(Layout(home=tmp_path / "my home", units=tmp_path / "systemd/system", run=tmp_path / "run"))
+    system._configure_needrestart(host)
+    programs = host.layout.current / "bin"
+    programs.mkdir(parents=True)
+    for name, status in (("python3", python_status), ("systemctl", 0)):
+        (programs / name).write_text(f'#!/bin/sh\nfor last; do :; done; echo "$last"; exit {status}\n')
+        (programs / name).chmod(0o755)
+    hook = tmp_path / "needrestart/restart.d/steersman-node.service"
+    assert subprocess.check_output([hook], env={"PATH": str(programs)}, text=True).split() == expected
+
+
+def test_fedora_44_has_its_ca_certificates(monkeypatch):
+    bundle = "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
+    monkeypatch.setattr("pathlib.Path.exists", lambda path: str(path) == bundle)
+    assert "ca-certificates" not in system._missing_optional_packages(runs_pods=False, runs_member=False)

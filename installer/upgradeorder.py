@@ -1,0 +1,97 @@
+"""Keeps a node from being upgraded before the control plane, whose older members would not understand its agent.
+
+A node may not read the cluster's status, so it finds the members in the Endpoints of the Service `kubernetes`, and asks
+each for /version. Earlier versions allow both too.
+"""
+
+from __future__ import annotations
+
+import json
+import ssl
+import tempfile
+from contextlib import closing
+from http import HTTPStatus
+from http.client import HTTPException, HTTPSConnection
+from pathlib import Path
+
+from installer import agent, release
+from installer.host import Host, InstallError
+from installer.packing import Release
+from installer.units import MEMBER
+from node.controlplane.credentials import Identity
+from steersman.errors import ApiError
+from steersman_common.cluster import versions
+from steersman_common.network.ipfamilies import host_port
+from steersman_common.transport.tls import client_context
+
+
+def check(host: Host, directory: Path) -> None:
+    """Raise InstallError if the release in `directory` would make this node newer than a member.
+
+    A member that does not answer causes only a warning, because the upgrade may be what repairs the connection.
+    """
+    current = release.in_use(host)
+    identity = agent.identity(host)
+    if current is None or identity is None or host.layout.unit(MEMBER).exists():
+        return
+    target = Release.read(directory).version
+    if versions.parse(target) <= versions.parse(Release.read(current).version):
+        return
+    older = []
+    for address, version in _member_versions(host, identity).items():
+        if versions.parse(version) < versions.parse(target):
+            older.append(f"the member at {address} has version {version}")
+    if older:
+        raise InstallError(
+            f"this node was not upgraded to version {target}, because {', and '.join(older)}: upgrade the control "
+            "hosts first"
+        )
+
+
+def _member_versions(host: Host, identity: Identity) -> dict[str, str]:
+    """Return the version of each member that answers, by its REST address."""
+    try:
+        addresses = _rest_addresses(identity)
+    except ApiError as error:
+        host.warn(f"cannot check that the control hosts were upgraded first: {error}")
+        return {}
+    if not addresses:
+        host.warn("cannot check that the control hosts were upgraded first: the Service kubernetes has no endpoints")
+    tls = _tls_context(host, identity)
+    by_address = {}
+    for address in addresses:
+        try:
+            by_address[address] = _version_at(address, tls)
+        except (OSError, HTTPException) as error:
+            host.warn(f"cannot check that the member at {address} was upgraded first: {error}")
+    return by_address
+
+
+def _rest_addresses(identity: Identity) -> list[str]:
+    with agent.connect(identity) as client:
+        endpoints = client.get("endpoints", "kubernetes", "default")
+    addresses = []
+    for subset in endpoints.get("subsets") or ():
+        for address in subset.get("addresses") or ():
+            addresses.append(host_port(address["ip"], subset["ports"][0]["port"]))
+    return addresses
+
+
+def _tls_context(host: Host, identity: Identity) -> ssl.SSLContext:
+    """Present the node's certificate, because the cluster may refuse anonymous requests."""
+    tls = client_context(identity.ca.decode())
+    with tempfile.NamedTemporaryFile(dir=host.layout.run) as file:  # ssl reads keys only from files
+        file.write(identity.certificate + identity.key)
+        file.flush()
+        tls.load_cert_chain(file.name)
+    return tls
+
+
+def _version_at(address: str, tls: ssl.SSLContext) -> str:
+    """Raises OSError or HTTPException."""
+    with closing(HTTPSConnection(address, timeout=agent.REQUEST_TIMEOUT_S, context=tls)) as connection:
+        connection.request("GET", "/version")
+        response = connection.getresponse()
+        if response.status != HTTPStatus.OK:
+            raise HTTPException(f"GET /version returned {response.status} {response.reason}")
+        return ".".join(map(str, versions.of_agent(json.load(response)["gitVersion"])))
