@@ -29,6 +29,7 @@ from control.api.writes.apply import ServerSideApply
 from control.api.writes.atomic import AtomicWrites
 from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
+from control.api.writes.deletion_targets import check_collection, resource_to_delete
 from control.api.writes.engine import Engine, Outcome, Write
 from control.api.writes.eviction import Eviction
 from control.api.writes.manifests import Apply, Create, Update
@@ -194,9 +195,10 @@ class Handlers:
     async def delete_collection(self, request: pb.DeleteCollectionRequest, caller: Caller) -> pb.ListResponse:
         """Delete the objects that a list finds; return them. Objects that vanish meanwhile are skipped."""
         listing = request.list
-        resource = self.context.resource(listing.type)
+        resource = resource_to_delete(self.context, listing.type, "list.type")
         selection = Selection(resource, listing.label_selector, listing.field_selector)
         self.context.require(caller, "deletecollection", resource, listing.namespace, selection=selection)
+        check_collection(self.context, request, resource, selection)
         if listing.revision or listing.at:  # the reply would show objects of the past
             self.context.require(caller, "list", resource, listing.namespace, selection=selection)
         if "deletecollection" not in resource.verbs:

@@ -54,7 +54,6 @@ def _ignored_fields(kinds: Registry, request: Message, response: Any) -> Iterato
             yield from _of_type(kinds, request.type, "type")
         case pb.DeleteCollectionRequest():
             yield from _of_type(kinds, request.list.type, "list.type")
-            yield from _of_collection(kinds, request)
 
 
 def _of_object(
@@ -91,14 +90,6 @@ def _of_update(kinds: Registry, request: pb.UpdateRequest, written: pb.Object) -
     if not request.HasField("type"):
         yield _Ignored("namespace", request.namespace, written.namespace, "it is read only together with type")
         yield _Ignored("name", request.name, written.name, "it is read only together with type")
-
-
-def _of_collection(kinds: Registry, request: pb.DeleteCollectionRequest) -> Iterator[_Ignored]:
-    advice = "only list selects the objects to delete"
-    deletion = request.delete
-    yield _Ignored("delete.type", _kind(kinds, deletion.type), _kind(kinds, request.list.type), advice)
-    yield _Ignored("delete.namespace", deletion.namespace, request.list.namespace, advice)
-    yield _Ignored("delete.name", deletion.name, "", advice)
 
 
 def _of_type(kinds: Registry, sent: pb.Type, field: str) -> Iterator[_Ignored]:

@@ -20,6 +20,7 @@ from control.api.messages import object_of, object_of_kv, uid_of
 from control.api.reads.objects import check_namespace
 from control.api.writes import replies
 from control.api.writes.allocation import Allocator
+from control.api.writes.deletion_targets import resource_to_delete
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.options import delete_options
 from control.api.writes.parameters import PROPAGATION
@@ -52,7 +53,7 @@ class Deletion(Write):
         self._caller = caller
         self._webhook_responses: dict[bytes, Any] = {}  # reused if the deletion is planned again
         self._authorized = authorized
-        self._resource = context.resource(request.type)
+        self._resource = resource_to_delete(context, request.type)
         self._marked: pb.WriteResponse | None = None  # the state that the first of two writes has stored
         self._skips_marking = False
 

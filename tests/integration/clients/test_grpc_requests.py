@@ -84,17 +84,7 @@ async def test_a_type_that_names_two_kinds_gets_a_warning(objects, namespace):
     patch = {"format": "MERGE", "patch": b"{}", **target}
     agreeing = await objects.Patch(pb.PatchRequest(type=pb.Type(kind="ConfigMap", resource="cm"), **patch))
     patched = await objects.Patch(pb.PatchRequest(type=pb.Type(kind="Secret", resource="cm"), **patch))
-    two_kinds = pb.Type(api_version="v1", kind="ConfigMap", resource="secrets")
-    deleted = await objects.Delete(pb.DeleteRequest(type=two_kinds, **target))
-    assert [warned(agreeing), warned(patched), warned(deleted)] == [[], ["type.kind"], ["type.resource"]]
-
-
-async def test_delete_collection_warns_that_delete_selects_nothing(objects, namespace):
-    listing = pb.ListRequest(type=CONFIG_MAPS, namespace=namespace)
-    deletion = pb.DeleteRequest(type=pb.Type(kind="Secret"), namespace="other", name="a")
-    assert warned(await objects.DeleteCollection(pb.DeleteCollectionRequest(list=listing))) == []
-    response = await objects.DeleteCollection(pb.DeleteCollectionRequest(list=listing, delete=deletion))
-    assert warned(response) == ["delete.type", "delete.namespace", "delete.name"]
+    assert [warned(agreeing), warned(patched)] == [[], ["type.kind"]]
 
 
 async def test_a_scale_may_name_its_parents_kind(objects, rest, namespace):
