@@ -102,7 +102,7 @@ class Connection(asyncio.Protocol):
         http2: creates the protocol for a client that starts HTTP/2.
         connections: the set of open connections. This connection adds and removes itself.
         outbox: sends the short responses.
-        idle_s: seconds without a request after which the connection is closed.
+        idle_s: seconds without a request, or with an unread response, after which the connection is closed.
     """
 
     def __init__(
@@ -155,6 +155,7 @@ class Connection(asyncio.Protocol):
     def pause_writing(self) -> None:
         """Pause the response, because the client reads it too slowly."""
         self._drained = self._loop.create_future()
+        self._active_at = self._loop.time()
 
     def resume_writing(self) -> None:
         """Resume the response, because the client has caught up."""
@@ -290,12 +291,15 @@ class Connection(asyncio.Protocol):
         self._connections.discard(self)
 
     def _close_if_idle(self) -> None:
-        """Close the connection if it has been idle for too long."""
-        idle = 0.0 if self.under_way else self._loop.time() - self._active_at
-        if idle >= self._idle_s:
-            self._close()
-        else:
+        """Close the connection if the client has neither sent a request nor read its response for too long."""
+        is_unread = self._drained is not None
+        idle = 0.0 if self.under_way and not is_unread else self._loop.time() - self._active_at
+        if idle < self._idle_s:
             self._timer = self._loop.call_later(self._idle_s - idle, self._close_if_idle)
+        elif is_unread:
+            self.transport.abort()  # closing would wait for the client to read the buffer
+        else:
+            self._close()
 
 
 @lru_cache(maxsize=1)

@@ -33,6 +33,7 @@ from steersman.errors import ApiError
 CONNECTION_WINDOW_BYTES: Final = 16 << 20  # the streams' windows limit memory, so this one need not
 READ_BYTES: Final = 16 << 10  # the time slice is checked after this many bytes
 RECOUNT_BYTES: Final = 1 << 20  # the memory of unauthenticated requests is counted after this many new bytes
+CHECKS_PER_IDLE_PERIOD: Final = 6  # how often a connection looks for unread responses
 CLOSE_TIMEOUT_S: Final = 5.0  # for a client that does not read the last frames
 
 _CLOCK: Final = SystemClock()  # the same clock as in a TLS handshake
@@ -45,7 +46,8 @@ class Http2Connection(asyncio.Protocol):
         handle: answers a request.
         grpc: creates the protocol that takes over if the first request is a gRPC call.
         connections: the set of open connections. This connection adds and removes itself.
-        idle_s: seconds without a request after which the connection is closed.
+        idle_s: seconds without a request after which the connection is closed. A complete response that is not read
+            for this long is reset.
     """
 
     def __init__(
@@ -269,6 +271,15 @@ class Http2Connection(asyncio.Protocol):
         if not self._budget.spend(self._loop.time(), authenticated=self._authenticated):
             self._close(ErrorCode.ENHANCE_YOUR_CALM, "too many cancelled or malformed requests")
 
+    def reset_unread_responses(self, now: float) -> None:
+        """Free the complete responses that the client does not read. No handler is left to limit their time."""
+        for stream in list(self._streams.values()):
+            if stream.unread_s(now) >= self._idle_s:
+                del self._streams[stream.id]  # at once, because a blocked connection cannot send the reset
+                stream.closed()
+                self.session.reset(stream.id, ErrorCode.INTERNAL_ERROR)
+                self.flush_soon()
+
     async def _supervise(self) -> None:
         """Close the connection when it has been idle for too long, or when the client's host is gone.
 
@@ -282,7 +293,8 @@ class Http2Connection(asyncio.Protocol):
                 if valid_s <= 0:
                     expiry = None
                     self.finish("the client certificate has expired")
-                await asyncio.sleep(min(remaining_s, valid_s))
+                await asyncio.sleep(min(remaining_s, valid_s, self._idle_s / CHECKS_PER_IDLE_PERIOD))
+                self.reset_unread_responses(self._loop.time())
                 if any(stream.is_authenticated for stream in self._streams.values()):
                     self._active_at = self._loop.time()
             self._close(ErrorCode.NO_ERROR, "the connection is idle")

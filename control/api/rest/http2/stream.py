@@ -62,6 +62,7 @@ class Stream:
         "_owner",
         "_reader",
         "_received_bytes",
+        "_unread_since",
         "_unsent",
         "_unsent_bytes",
         "_window_is_open",
@@ -98,6 +99,7 @@ class Stream:
         self._window_is_open = False
         self._unsent: deque[bytes | memoryview] = deque()
         self._unsent_bytes = 0
+        self._unread_since: float | None = None  # the first check after the client last took a part of the response
         self._ending = False  # whether the last part of the response has been written
         self._deferred = False  # whether the session has found the buffer empty, and waits to be resumed
         self._drained: asyncio.Future[None] | None = None
@@ -116,6 +118,14 @@ class Stream:
     def held_bytes(self) -> int:
         """An upper bound for the memory of the request and its unsent response."""
         return self._received_bytes + self._unsent_bytes
+
+    def unread_s(self, now: float) -> float:
+        """Return for how long repeated calls have seen a complete response of which the client takes nothing."""
+        if not self._ending:
+            return 0.0
+        if self._unread_since is None:
+            self._unread_since = now
+        return now - self._unread_since
 
     def closed(self) -> None:
         """Stop the handler, and free the buffers."""
@@ -237,6 +247,7 @@ class Stream:
             limit -= len(part)
         data = b"".join(parts)
         self._unsent_bytes -= len(data)
+        self._unread_since = None
         if self._drained is not None and self._unsent_bytes <= SEND_BUFFER_BYTES:
             if not self._drained.done():
                 self._drained.set_result(None)

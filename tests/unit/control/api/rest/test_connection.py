@@ -13,6 +13,7 @@ from control.api.rest.connection import REQUEST_BUFFER_BYTES, Connection
 from control.api.rest.outbox import MAX_HELD, Outbox
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
+from tests.support.patience import until
 
 GET = b"GET /a?b=c HTTP/1.1\r\nHost: x\r\nAccept: application/json\r\n\r\n"
 POST = b"POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\nbody"
@@ -34,6 +35,9 @@ class Wire(asyncio.Transport):
         self.sent += data
 
     def close(self) -> None:
+        self.closed = True
+
+    def abort(self) -> None:
         self.closed = True
 
     def pause_reading(self) -> None:
@@ -59,7 +63,7 @@ class Successor(asyncio.Protocol):
 class Served:
     """A connection that echoes its requests; `held` ones are answered only when released."""
 
-    def __init__(self, outbox: Outbox | None = None) -> None:
+    def __init__(self, outbox: Outbox | None = None, idle_s: float = 60.0) -> None:
         loop = asyncio.get_running_loop()
         self.wire, self.successor = Wire(), Successor()
         self.requests: list[Request] = []
@@ -69,7 +73,7 @@ class Served:
         self.status = 200
         self.error: BaseException | None = None
         self.connection = Connection(
-            loop, self.handle, lambda: self.successor, Successor, self.kept, outbox or Outbox(loop), idle_s=60.0
+            loop, self.handle, lambda: self.successor, Successor, self.kept, outbox or Outbox(loop), idle_s=idle_s
         )
         self.connection.connection_made(self.wire)
 
@@ -268,3 +272,10 @@ async def test_a_client_that_disconnects_does_not_affect_the_other_held_response
     asyncio.get_running_loop().call_soon(first.connection.connection_lost, None)
     assert await second.get(POST) == [b"body"]
     assert first.wire.sent == b""
+
+
+async def test_a_client_that_does_not_read_its_response_is_disconnected() -> None:
+    served = Served(idle_s=0.05)
+    served.connection.pause_writing()
+    served.connection.data_received(GET)
+    await until(lambda: served.wire.closed)

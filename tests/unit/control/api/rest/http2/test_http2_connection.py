@@ -53,6 +53,9 @@ class Server:
     async def plain(self, _request):
         return Response(b"plain", CIMultiDict())
 
+    async def large(self, _request):
+        return Response(bytes(8 << 20), CIMultiDict())
+
     async def wait(self, _request):
         await self.release.wait()
         return Response(b"done", CIMultiDict())
@@ -323,6 +326,41 @@ async def test_a_quiet_watch_keeps_its_connection_open():
             await later.until_closed()
         await client.ping()
         assert server.running == 1
+
+
+async def test_a_complete_response_that_is_not_read_is_reset_and_a_watch_continues():
+    async with served(idle_s=0.3) as (_, client):
+        watch = await client.watch("/stream", AUTHENTICATED)
+        unread = client.start("GET", "/large", AUTHENTICATED)
+        unread.reading = False
+        await client.until(lambda: unread.is_over)
+        assert (unread.ended, unread.reset) == (False, ErrorCodes.INTERNAL_ERROR)
+        assert not watch.is_over
+
+
+async def test_a_complete_response_that_is_read_slowly_is_not_reset():
+    async with served() as (server, client):
+        slow = client.start("GET", "/large", AUTHENTICATED)
+        slow.reading = False
+        await client.until(lambda: slow.body)
+        (accepted,) = server.connections
+        for now in (0, 599, 1198):
+            accepted.reset_unread_responses(now)
+            received = len(slow.body)
+            client.h2.increment_flow_control_window(1000, slow.stream_id)
+            client.flush()
+            await client.until(lambda received=received: len(slow.body) > received)
+        await client.ping()
+        assert not slow.is_over
+
+
+async def test_an_unread_response_does_not_keep_a_blocked_connection_open():
+    async with served(idle_s=0.3) as (server, client):
+        await client.ask("GET", "/plain")
+        (accepted,) = server.connections
+        accepted.pause_writing()
+        client.start("GET", "/large", AUTHENTICATED)
+        await until(lambda: not server.connections)
 
 
 async def test_the_kernel_probes_a_quiet_client():
