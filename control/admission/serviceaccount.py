@@ -16,12 +16,11 @@ from typing import Any, Final
 from control.admission.chain import CREATE, UPDATE, Request, View
 from control.admission.noderestriction import MIRROR
 from steersman.errors import ApiError
+from steersman_common.cluster.namespacedefaults import DEFAULT_ACCOUNT, ROOT_CA
 from steersman_common.newdefaults import MOUNTABLE_SECRETS
 from steersman_common.pods import mountablesecrets
 from steersman_common.pods.references import pod_references
 
-DEFAULT_ACCOUNT: Final = "default"
-ROOT_CA: Final = "kube-root-ca.crt"  # the ConfigMap
 VOLUME_PREFIX: Final = "kube-api-access-"
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 TOKEN_SECONDS: Final = 3607  # an hour, plus seven seconds that distinguish these tokens from explicitly requested ones

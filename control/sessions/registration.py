@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import logging
-from typing import Any
+from contextlib import suppress
+from typing import Any, Final
 
 import msgspec
 
@@ -21,7 +22,9 @@ from steersman_common.notfound import or_none
 
 log = logging.getLogger(__name__)
 
-ENSURE_ATTEMPTS = 5  # attempts to update a Node that is being modified concurrently
+ENSURE_ATTEMPTS = 6  # attempts to update a Node that is being modified concurrently
+# Kubernetes' annotation for how many seconds a node may cache Secrets and ConfigMaps. Agents watch them instead.
+CACHE_TTL: Final = "node.alpha.kubernetes.io/ttl"
 
 
 class _HelloMetadata(msgspec.Struct):
@@ -82,7 +85,7 @@ async def ensure_node(
         current = current or await or_none(client.get(NodeDocument, name))
         try:
             if current is None:
-                metadata = {"name": name, "labels": labels}
+                metadata = {"name": name, "labels": labels, "annotations": {CACHE_TTL: "0"}}
                 conditionfields.store(metadata, hello.condition_fields)
                 spec = msgspec.to_builtins(hello.spec)
                 body = {
@@ -100,6 +103,11 @@ async def ensure_node(
                 await client.patch(Node, name, {"metadata": {"uid": current.uid, "labels": labels}})
                 current = None
                 continue
+            if CACHE_TTL not in current.metadata.annotations:
+                with suppress(ApiError):  # the node must be able to connect while the store is full
+                    await client.patch(Node, name, {"metadata": {"uid": current.uid, "annotations": {CACHE_TTL: "0"}}})
+                    current = None
+                    continue
             if provider_id and not current.provider_id:
                 await client.patch(Node, name, {"metadata": {"uid": current.uid}, "spec": {"providerID": provider_id}})
                 current = None

@@ -9,15 +9,10 @@ A namespace that was removed by force can leave these objects behind. A new name
 
 from __future__ import annotations
 
-from typing import Final
-
 from control import registry
-from control.admission.serviceaccount import DEFAULT_ACCOUNT, ROOT_CA
 from control.api.context import ApiContext
 from control.store.interface import Put
-from steersman.document import Document
-
-DESCRIPTION: Final = "kubernetes.io/description"
+from steersman_common.cluster.namespacedefaults import default_account, root_ca_config_map
 
 
 def operations(context: ApiContext, namespace: str) -> list[Put]:
@@ -25,7 +20,7 @@ def operations(context: ApiContext, namespace: str) -> list[Put]:
     if not context.root_ca:
         return []
     puts = []
-    for document in documents(namespace, context.root_ca):
+    for document in (default_account(namespace), root_ca_config_map(namespace, context.root_ca)):
         resource = context.registry.find(api_version="v1", kind=document["kind"])
         key = resource.key(namespace, document["metadata"]["name"])
         if context.store.peek(key) is not None:
@@ -34,23 +29,3 @@ def operations(context: ApiContext, namespace: str) -> list[Put]:
         value, splice = registry.encode(document)
         puts.append(Put(key, value, splice, expect=0))
     return puts
-
-
-def documents(namespace: str, root_ca: str) -> list[Document]:
-    """Return a namespace's default objects."""
-    return [
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": namespace}},
-        {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {
-                "name": ROOT_CA,
-                "namespace": namespace,
-                "annotations": {
-                    DESCRIPTION: "The cluster's CA certificate. Pods use it to verify the API server at "
-                    "kubernetes.default.svc."
-                },
-            },
-            "data": {"ca.crt": root_ca},
-        },
-    ]

@@ -14,12 +14,16 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.views.kinds import ServiceAccount
 from steersman._reconciliation.intents import Create, Failure, Patch, Plan, Result
 from steersman.types import ConfigMap, Namespace
+from steersman_common.cluster.namespacedefaults import (
+    DEFAULT_ACCOUNT,
+    ROOT_CA,
+    ROOT_CA_KEY,
+    default_account,
+    root_ca_config_map,
+)
 from steersman_common.notfound import or_none
 
 NAME: Final = "service-account-controller"
-ACCOUNT: Final = "default"
-ROOT_CA: Final = "kube-root-ca.crt"
-KEY: Final = "ca.crt"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,25 +44,17 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Create the missing objects, and repair the ConfigMap's data."""
     plan = Plan()
-    scope = {"namespace": view.namespace}
     if not view.has_account:
-        document: dict[str, Any] = {
-            "apiVersion": "v1",
-            "kind": "ServiceAccount",
-            "metadata": {"name": ACCOUNT, **scope},
-        }
-        plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no service account {ACCOUNT}")
+        document = default_account(view.namespace)
+        plan.add(
+            Create(document, view.namespace), f"namespace {view.namespace} has no service account {DEFAULT_ACCOUNT}"
+        )
     if view.config_map is None:
-        document = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": ROOT_CA, **scope},
-            "data": {KEY: view.root_ca},
-        }
+        document = root_ca_config_map(view.namespace, view.root_ca)
         plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no {ROOT_CA}")
-    elif view.config_map != {KEY: view.root_ca}:
-        removed_keys = dict.fromkeys(view.config_map.keys() - {KEY})
-        patch = {"data": {**removed_keys, KEY: view.root_ca}}
+    elif view.config_map != {ROOT_CA_KEY: view.root_ca}:
+        removed_keys = dict.fromkeys(view.config_map.keys() - {ROOT_CA_KEY})
+        patch = {"data": {**removed_keys, ROOT_CA_KEY: view.root_ca}}
         plan.add(
             Patch(ConfigMap, ROOT_CA, patch, view.namespace),
             f"{ROOT_CA} in namespace {view.namespace} does not contain the cluster's CA",
@@ -93,7 +89,7 @@ class ServiceAccountController(Controller[str, View]):
                 enqueue(new.name, new.metadata.revision)
 
         def account(old: Any, new: Any) -> None:
-            if new is None and old.name == ACCOUNT:
+            if new is None and old.name == DEFAULT_ACCOUNT:
                 enqueue(old.namespace, self._accounts.change_revision)
 
         def config_map(old: Any, new: Any) -> None:
@@ -113,4 +109,4 @@ class ServiceAccountController(Controller[str, View]):
         if self._config_maps.get(key, ROOT_CA) is not None:
             stored = await or_none(self._client.get(ConfigMap, ROOT_CA, key))
             config_map = dict(stored.data) if stored is not None else None
-        return View(key, self._accounts.get(key, ACCOUNT) is not None, config_map, self._root_ca)
+        return View(key, self._accounts.get(key, DEFAULT_ACCOUNT) is not None, config_map, self._root_ca)

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from control.sessions.documents import NodeDocument
-from control.sessions.registration import ensure_node
+from control.sessions.registration import CACHE_TTL, ensure_node
 from control.sessions.reports import node_status_request
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
@@ -74,7 +74,8 @@ async def test_conditions_are_read_from_their_fields_while_those_are_current(by:
         assert published_keys(await plane.client.get(Node, "a")) == other_keys
 
         await plane.report("a", node_status_json=msgspec.json.encode(healthy))
-        assert (await plane.client.get(Node, "a")).metadata.annotations == {"mine": "1"}
+        annotations = (await plane.client.get(Node, "a")).metadata.annotations
+        assert annotations.keys() - {CACHE_TTL} == {"mine"}
 
 
 @pytest.mark.parametrize("value", ["", "[]", "{", annotation({PodTrafficEncrypted(1, ("short", "keys")): "m"})])

@@ -30,6 +30,11 @@ def test_what_is_missing_is_made(has_account: bool, config_map: Any, expected: l
     assert {i.document["metadata"]["namespace"] for i in intents} <= {"shop"}
 
 
+def test_a_restored_ca_config_map_has_its_description(now: Any) -> None:
+    (create,) = serviceaccounts.reconcile(serviceaccounts.View("shop", True, None, CA), now).intents
+    assert "CA certificate" in create.document["metadata"]["annotations"]["kubernetes.io/description"]
+
+
 def test_another_ca_is_put_right(now: Any) -> None:
     (patch,) = serviceaccounts.reconcile(serviceaccounts.View("shop", True, {"ca.crt": "?", "x": "y"}, CA), now).intents
     assert isinstance(patch, Patch)

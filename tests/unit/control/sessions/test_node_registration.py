@@ -1,0 +1,22 @@
+"""What an agent's Hello adds to its Node."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from control.sessions.registration import ensure_node
+from steersman.types import Node
+from tests.unit.control.sessions.plane import running_plane
+
+HELLO = msgspec.json.encode({"metadata": {"name": "a"}, "status": {}})
+
+
+@pytest.mark.parametrize("exists", [False, True])
+async def test_a_node_gets_the_ttl_annotation(exists: bool) -> None:
+    async with running_plane() as plane:
+        if exists:
+            await plane.create("Node", "a")
+        await ensure_node(plane.client, plane.feeds.nodes, "a", HELLO, dual_stack=False)
+        node = await plane.client.get(Node, "a")
+    assert node.metadata.annotations["node.alpha.kubernetes.io/ttl"] == "0"
