@@ -14,7 +14,7 @@ from steersman.errors import ApiError
 from steersman.types import Service
 from steersman_common.network.holders import held_ports
 from steersman_common.network.ipfamilies import canonical
-from steersman_common.network.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name
+from steersman_common.network.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name, reserved_web_ports
 
 CLUSTER_PORTS: Final = {port_name(number, "TCP") for number in RESERVED_PORTS - {22}}  # SSH may have been moved
 MAX_ENDPOINTS: Final = 50_000  # addresses times ports of one Service: every node has a rule for each
@@ -62,14 +62,15 @@ def validate(request: Request, view: View) -> ApiError | None:
 
 def _in_use(service: Service, wanted: dict[str, set[str]], nodes: set[str]) -> Iterator[str]:
     """Describe a port that a Service uses, for each of the wanted addresses."""
-    used = {
-        canonical(entry.ip): {port_name(port.port, port.protocol) for port in held_ports(service, entry.ip)}
-        for entry in service.status.load_balancer.ingress
-    }
+    reserved = set(reserved_web_ports(service))
+    used = {}
+    for entry in service.status.load_balancer.ingress:
+        held = {port_name(port.port, port.protocol) for port in held_ports(service, entry.ip)}
+        used[canonical(entry.ip)] = held | reserved
     used |= dict.fromkeys((*service.spec.cluster_ips, *_external_ips(service)), _ports(service))
     on_nodes = {port_name(port.node_port, port.protocol) for port in service.spec.ports}
     if service.key == PROXY_SERVICE:
-        on_nodes |= _ports(service)
+        on_nodes |= _ports(service) | reserved
     used |= {address: on_nodes.union(used.get(address, ())) for address in nodes}
     for address in sorted(used.keys() & wanted.keys()):
         if common := used[address] & wanted[address]:

@@ -17,8 +17,8 @@ from control.ingress.proxyservice import ServicePort
 from steersman import ApiError, AsyncClient
 from steersman.types.proxy import Port
 from steersman_common.network import mesh
+from steersman_common.network.nodebalancer import GATEWAY_NAME
 
-GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # the label of GEP-1762
 MAX_LABEL_VALUE: Final = 63
 
 

@@ -20,12 +20,25 @@ SERVED_BY_NODES: Final = "ServedByNodes"  # a Service's condition
 SERVED, PORT_CONFLICT, NO_NODE, OTHER_CONTROLLER = "Served", "PortConflict", "NoNode", "OtherController"
 PORTS_IN_USE: Final = "LoadBalancerPortsInUse"  # a Node's condition
 PROXY_SERVICE: Final = "kube-system/ingress"  # has the ports of the proxies of Ingresses and Gateways
+GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # labels the Service of a Gateway's own address
+WEB_PORTS: Final = ("80/TCP", "443/TCP")
 # Ports that the cluster itself needs on its hosts: SSH, the control plane's, the agent's, the mesh's.
 RESERVED_PORTS: Final = frozenset((22, 6443, 7443, 7444, 7445, 8472, 9100, 10248, 10250, 15001, 15006))
 
 
 def port_name(number: int, protocol: str) -> str:
     return f"{number}/{protocol}"
+
+
+def reserved_web_ports(service: Service) -> tuple[str, ...]:
+    """Return both web ports if this is a Service of the proxies that has one of them, and otherwise none.
+
+    Whoever had the other port would answer for the proxies' hosts, and could get certificates for them from an ACME CA.
+    """
+    if service.key != PROXY_SERVICE and GATEWAY_NAME not in service.metadata.labels:
+        return ()
+    has_web_port = any(port_name(port.port, port.protocol) in WEB_PORTS for port in service.spec.ports)
+    return WEB_PORTS if has_web_port else ()
 
 
 def condition_of(service: Service) -> Condition | None:

@@ -14,7 +14,8 @@ from collections.abc import Iterable
 from steersman.types import Service
 from steersman.types.core import PortStatus
 from steersman_common.network.holders import holders_first
-from steersman_common.network.ipfamilies import IPV4, IPV6, canonical, families_of, family_of
+from steersman_common.network.ipfamilies import canonical
+from steersman_common.network.nodebalancer import port_name, reserved_web_ports
 
 
 class Allocations:
@@ -57,14 +58,13 @@ class Allocations:
         """Return why a Service cannot join an address's current users, or "" if it can."""
         if conflict := self.port_conflict(address, service):
             return conflict
+        needed = _port_names(service).union(reserved_web_ports(service))
         for other in self._external.get(address, ()):
-            if other.key != service.key and set(_ports(other)).intersection(_ports(service)):
+            if other.key != service.key and needed & _port_names(other):
                 return f"{other.key} already uses the same port on {address}, through externalIPs"
         for key, other in self.by_address.get(address, {}).items():
             if key == service.key:
                 continue
-            if family_of(address) is IPV6 and IPV4 in (*families_of(service), *families_of(other)):
-                return f"{key} already uses {address}: dual-stack Services cannot share an IPv6 address"
             if not _can_share(other, service):
                 return (
                     f"{key} already uses {address}: with externalTrafficPolicy Local, Services can share an address "
@@ -75,6 +75,10 @@ class Allocations:
 
 def _ports(service: Service) -> list[PortStatus]:
     return [PortStatus(port=port.port, protocol=port.protocol) for port in service.spec.ports]
+
+
+def _port_names(service: Service) -> set[str]:
+    return {port_name(port.port, port.protocol) for port in service.spec.ports}
 
 
 def _can_share(service: Service, other: Service) -> bool:

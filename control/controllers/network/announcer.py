@@ -2,6 +2,8 @@
 
 Nodes read the choice from an annotation on the Services that use the address. A hash of the address and the node's name
 spreads the addresses over the nodes. The chosen node keeps an address for as long as it can serve it.
+A Service names one node for both of its addresses. So addresses that dual-stack Services connect form a group, which
+is reconciled under its first address.
 
 Failover happens long before a silent node counts as lost. To avoid a conflict, the new node first checks whether another
 host still answers for the address (`net/services/announcements.py`).
@@ -17,7 +19,7 @@ import hashlib
 import ipaddress
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network.addresspool import AddressPool
@@ -39,7 +41,7 @@ API_SERVICE, API_CLASS = "kube-system/api-address", "steersman.io/api-address"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """One load balancer address, its Services, and the nodes that could announce it.
+    """The first address of a group, the group's Services, and the nodes that could announce its addresses.
 
     Attributes:
         nodes: the seconds since the last heartbeat of each eligible node.
@@ -71,13 +73,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     for service in view.services:
         if service.metadata.annotations.get(ANNOUNCED_BY) == chosen:
             continue
-        event = RecordEvent(
-            reference(service), NORMAL, "nodeAssigned", f'announcing {view.address} from node "{chosen}"'
-        )
+        own = addresses(service)
+        address = view.address if view.address in own else ", ".join(own)
+        event = RecordEvent(reference(service), NORMAL, "nodeAssigned", f'announcing {address} from node "{chosen}"')
         patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
         plan.add(
             Patch.of(service, patch, done=event),
-            f"{chosen} announces {view.address} for {service.key} (previously: {current or 'no node'})",
+            f"{chosen} announces {address} for {service.key} (previously: {current or 'no node'})",
         )
     return plan.result()
 
@@ -112,6 +114,11 @@ class Options:
     lease: Callable[[], float] = lambda: LEASE_S
 
 
+class _Group(NamedTuple):
+    first_address: str
+    services: tuple[Service, ...]
+
+
 class Announcer(Controller[str, View]):
     """Reconciles an address when its Services, their endpoints or the nodes change, or a heartbeat is overdue."""
 
@@ -133,27 +140,41 @@ class Announcer(Controller[str, View]):
             return ()
         if service.key == API_SERVICE:
             return addresses(service)
-        announced = [ip for ip in addresses(service) if ip in self._pool and not ipaddress.ip_address(ip).is_loopback]
-        return IPV4.select(announced) or tuple(announced)  # one node announces both addresses of a dual-stack Service
+        return tuple(ip for ip in addresses(service) if ip in self._pool and not ipaddress.ip_address(ip).is_loopback)
+
+    def _group(self, address: str) -> _Group:
+        """Return the addresses that one node must announce together with this one, and their Services."""
+        found = {address}
+        unvisited = [address]
+        services: dict[str, Service] = {}
+        while unvisited:
+            for service in self._services.by_index("announced", unvisited.pop()):
+                services[service.key] = service
+                unvisited += set(self._announced(service)) - found
+                found.update(unvisited)
+        return _Group(min(IPV4.select(found) or found), tuple(services.values()))
+
+    def _keys(self, services: Iterable[Service | None]) -> set[str]:
+        """Return the first address of each group that has an address of these Services."""
+        announced = {address for service in services if service is not None for address in self._announced(service)}
+        return {self._group(address).first_address for address in announced}
 
     def watch(self, enqueue: Enqueue) -> None:
         def service_changed(old: Service | None, new: Service | None) -> None:
-            for address in {
-                address for service in (old, new) if service is not None for address in self._announced(service)
-            }:
+            for address in self._keys((old, new)):
                 enqueue(address, self._services.change_revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for namespaced_name in service_of(new or old):  # type: ignore[arg-type]
                 service = self._services.get(*namespaced_name.split("/"))
                 if service is not None and service.spec.external_traffic_policy == "Local":
-                    for address in self._announced(service):
+                    for address in self._keys((service,)):
                         enqueue(address, self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             if old is not None and new is not None and _is_eligible(old) == _is_eligible(new):
                 return
-            for address in {address for service in self._services.list() for address in self._announced(service)}:
+            for address in self._keys(self._services.list()):
                 enqueue(address, self._nodes.change_revision)
 
         self._services.subscribe(service_changed)
@@ -161,8 +182,8 @@ class Announcer(Controller[str, View]):
         self._nodes.subscribe(node_changed)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
-        services = tuple(self._services.by_index("announced", key))
-        if not services:
+        first_address, services = self._group(key)
+        if not services or key != first_address:
             return None
         now, nodes = self._clock.monotonic(), self._nodes.list()
         # Give the nodes time to reconnect to a new leader before they count as silent.

@@ -41,6 +41,7 @@ from steersman_common.network.nodebalancer import (
     PortsInUse,
     condition_of,
     port_name,
+    reserved_web_ports,
 )
 
 NAME: Final = "node-lb-controller"
@@ -145,7 +146,12 @@ def _port_owners(services: list[Service]) -> dict[str, str]:
         for port in entry.ports
     }
     services = sorted(services, key=lambda service: service.key != PROXY_SERVICE)
-    requests = [(_name(port), service.key) for service in services for port in service.spec.ports]
+    requests = []
+    for service in services:
+        names = [_name(port) for port in service.spec.ports]
+        if service.key == PROXY_SERVICE:
+            names += reserved_web_ports(service)
+        requests += [(name, service.key) for name in names]
     owners: dict[str, str] = {}
     for name, key in holders_first(requests, held.get):
         owners.setdefault(name, key)
@@ -160,8 +166,9 @@ def _port_problem(service: Service, port: ServicePort, view: View, owners: Mappi
         return f"port {name} is {view.taken[name]}"
     if owners[name] == service.key:
         return ""
-    user = "the proxies of Ingresses and Gateways" if owners[name] == PROXY_SERVICE else f"Service {owners[name]}"
-    return f"port {name} is used by {user}"
+    if owners[name] == PROXY_SERVICE:
+        return f"port {name} is used by the proxies of Ingresses and Gateways, or reserved for their hosts"
+    return f"port {name} is used by Service {owners[name]}"
 
 
 def _candidates(service: Service, view: View) -> list[Host]:

@@ -35,7 +35,7 @@ def test_addresses_times_ports_are_limited_unless_they_are_stored():
     assert externalips.validate(Request(UPDATE, resource, service, service), View()) is None
 
 
-@pytest.mark.parametrize(("port", "refused"), [(443, True), (30443, True), (6443, True), (8080, False)])
+@pytest.mark.parametrize(("port", "refused"), [(443, True), (80, True), (30443, True), (6443, True), (8080, False)])
 def test_the_ports_of_a_node(port, refused):
     proxy = {
         "metadata": {"name": "ingress", "namespace": "kube-system"},
@@ -45,3 +45,22 @@ def test_the_ports_of_a_node(port, refused):
     service = {"metadata": {"name": "web"}, "spec": {"externalIPs": ["192.0.2.9"], "ports": [{"port": port}]}}
     request = Request(UPDATE, REGISTRY.find(kind="Service"), service)
     assert bool(externalips.validate(request, View(objects=lambda kind, _: objects[kind]))) is refused
+
+
+@pytest.mark.parametrize(
+    ("metadata", "refused"),
+    [
+        ({"name": "ingress", "namespace": "kube-system"}, True),
+        ({"name": "edge", "namespace": "b", "labels": {"gateway.networking.k8s.io/gateway-name": "edge"}}, True),
+        ({"name": "other", "namespace": "b"}, False),
+    ],
+)
+def test_port_80_of_an_address_at_which_the_proxies_serve_only_443(metadata, refused):
+    holder = {
+        "metadata": metadata,
+        "spec": {"ports": [{"port": 443}]},
+        "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}},
+    }
+    spec = {"externalIPs": ["192.0.2.1"], "ports": [{"port": 80}]}
+    request = Request(UPDATE, REGISTRY.find(kind="Service"), {"metadata": {"name": "web"}, "spec": spec})
+    assert bool(externalips.validate(request, View(objects=lambda *_: [holder]))) is refused

@@ -11,7 +11,7 @@ from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.network.holders import held_ports
-from tests.unit.control.controllers.network.balancers import POOL, service
+from tests.unit.control.controllers.network.balancers import POOL, patched, service
 
 
 def given(now: Any, *services: Service, pool: Any = POOL) -> tuple[dict[str, str], list[str]]:
@@ -168,3 +168,18 @@ def test_an_edit_that_breaks_the_rules_for_sharing_is_reported(now: Any) -> None
     written, events = given(now, service("a", ingress=has("192.0.2.1")), edited)
     assert not written
     assert events[-1].startswith("traffic may be lost, because default/a already uses 192.0.2.1")
+
+
+def test_proxies_with_port_443_avoid_an_address_whose_port_80_is_taken_by_external_ips(now: Any) -> None:
+    proxies = patched(service("ingress", 443), metadata={"namespace": "kube-system"})
+    other = service("other", 80, type="ClusterIP", externalIPs=["192.0.2.1"])
+    (patch,) = reconcile(View((proxies,), POOL, external=(other,)), now).intents
+    assert patch.patch["status"]["loadBalancer"]["ingress"][0]["ip"] == "192.0.2.2"
+
+
+def test_dual_stack_services_share_an_ipv6_address(now: Any) -> None:
+    families = {"ipFamilies": ["IPv4", "IPv6"], "clusterIPs": ["10.96.0.9", "fd00::9"]}
+    services = (service("a", 80, **families), service("b", 443, **families))
+    intents = reconcile(View(services, parse_pool("192.0.2.1-192.0.2.2,2001:db8::1-2001:db8::1")), now).intents
+    assigned = [[entry["ip"] for entry in patch.patch["status"]["loadBalancer"]["ingress"]] for patch in intents]
+    assert assigned == [["192.0.2.1", "2001:db8::1"], ["192.0.2.2", "2001:db8::1"]]

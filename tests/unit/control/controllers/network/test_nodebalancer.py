@@ -45,6 +45,24 @@ def test_the_ingress_proxies_and_a_service_never_take_a_port_from_each_other():
     assert condition_of(reported).message == "port 80/TCP is used by Service default/web"
 
 
+@pytest.mark.parametrize(("used", "other"), [(443, 80), (80, 443)])
+def test_proxies_that_use_one_web_port_also_reserve_the_other(used, other):
+    web, _ = settled(service("web", other, 8080), service("kube-system/ingress", used))
+    assert served(web) == {A.address: [8080], B.address: [8080]}
+    assert "the proxies of Ingresses" in condition_of(web).message
+
+
+def test_a_service_keeps_a_web_port_that_it_had_before_the_proxies():
+    web, proxies = settled(*settled(service("web", 80)), service("kube-system/ingress", 443))
+    assert served(web) == {A.address: [80], B.address: [80]}
+    assert condition_of(proxies).reason == "Served"
+
+
+def test_proxies_without_a_web_port_reserve_none():
+    web, _ = settled(service("web", 80), service("kube-system/ingress", 5432))
+    assert served(web) == {A.address: [80], B.address: [80]}
+
+
 def test_ssh_the_api_and_the_ports_of_a_host_are_left_out():
     (gitlab,) = settled(service("gitlab", 22, 6443, 80, 443), hosts=(A._replace(ports_in_use=frozenset(["80/TCP"])), B))
     assert served(gitlab) == {A.address: [443], B.address: [80, 443]}
