@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from control.cel.authorizer import Authorizer, ResourceAttributes
 from control.cel.names import escaped, is_reserved, unescaped
-from control.cel.patterns import pattern_size, regex
+from control.cel.patterns import pattern_size, regex, unsupported_escape
 from control.cel.program import BUDGET, Budget, Program, ResultTypeError, compile_expression
 from control.cel.syntax import CompileError
 from control.cel.types import Type, to_json
@@ -35,4 +35,5 @@ __all__ = [
     "regex",
     "to_json",
     "unescaped",
+    "unsupported_escape",
 ]

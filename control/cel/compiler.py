@@ -128,6 +128,8 @@ class Compiler(Context):
                 return self.index(tree)
             case "has" if tree.target is None:
                 return self.presence_test(tree)
+        if self.has_bind and macros.is_bind(tree):
+            return macros.compile_bind(self, tree)
         if macros.is_macro(tree):
             return macros.compile_macro(self, tree)
         return self.function(tree)

@@ -32,6 +32,7 @@ class Context(ABC):
 
     Attributes:
         strict: whether the rules for new expressions apply. See `program`.
+        has_bind: whether the macro `cel.bind` is available.
         unbound: the item type of an empty literal.
         types, calls: by id(node).
         size: the number of compiled nodes.
@@ -39,11 +40,18 @@ class Context(ABC):
     """
 
     def __init__(
-        self, source: str, variables: Mapping[str, Type], constructs: Mapping[str, Type], *, strict: bool
+        self,
+        source: str,
+        variables: Mapping[str, Type],
+        constructs: Mapping[str, Type],
+        *,
+        strict: bool,
+        has_bind: bool = False,
     ) -> None:
         self.source = source
         self.constructs = constructs
         self.strict = strict
+        self.has_bind = has_bind
         self.unbound = UNBOUND if strict else DYN
         self.variables = {name: Variable(slot, variables[name]) for slot, name in enumerate(variables, PATTERNS + 1)}
         self.inputs = dict(self.variables)

@@ -126,6 +126,8 @@ class _Estimator:
     def call(self, tree: Call) -> _Node:
         if id(tree) in self.context.calls:
             return self.function(tree)
+        if macros.is_bind(tree):
+            return self.bind(tree)
         if tree.function in macros.OPTIONAL_MACROS:
             return self.optional_map(tree)
         if tree.function in macros.COMPREHENSIONS:
@@ -196,6 +198,16 @@ class _Estimator:
             case "transformMap" | "transformMapEntry":
                 return _Node(cost, size=iterations)
         return _Node(cost)
+
+    def bind(self, tree: Call) -> _Node:
+        name, value_tree, body_tree = tree.args
+        assert isinstance(name, Name)
+        value = self.visit(value_tree)
+        outer = self.variables
+        self.variables = {**outer, name.name: value}
+        body = self.visit(body_tree)
+        self.variables = outer
+        return replace(body, cost=LIST + value.cost + body.cost)
 
     def optional_map(self, tree: Call) -> _Node:
         """Cost `x.optMap(v, …)`, which expands to `x.hasValue() ? optional.of(…) : optional.none()`."""

@@ -1,4 +1,4 @@
-"""Compiles the macros that declare variables: comprehensions such as `all` and `map`, and `optMap`."""
+"""Compiles the macros that declare variables: comprehensions such as `all` and `map`, `optMap`, and `cel.bind`."""
 
 from __future__ import annotations
 
@@ -27,6 +27,12 @@ def is_macro(tree: Call) -> bool:
     if tree.target is None or len(tree.args) < 2 or not isinstance(tree.args[0], Name):
         return False
     return tree.function in COMPREHENSIONS or (tree.function in OPTIONAL_MACROS and len(tree.args) == 2)
+
+
+def is_bind(tree: Call) -> bool:
+    return (
+        tree.function == "bind" and isinstance(tree.target, Name) and tree.target.name == "cel" and len(tree.args) == 3
+    )
 
 
 def split_arguments(tree: Call) -> tuple[tuple[Tree, ...], tuple[Tree, ...]]:
@@ -148,3 +154,19 @@ def _optional_map(context: Context, tree: Call, operand_type: Type, operand: Cod
         return value if flat else Optional(True, value)
 
     return body_type if flat else optional_of(body_type), run
+
+
+def compile_bind(context: Context, tree: Call) -> tuple[Type, Code]:
+    """Compile `cel.bind(name, value, body)`."""
+    value_type, value = context.compile(tree.args[1])
+    with context.declared(tree.args[:1], (value_type,)) as (slot,):
+        body_type, body = context.compile(tree.args[2])
+    frame_size = context.next_slot
+
+    def run(frame: Frame) -> Any:
+        while len(frame) < frame_size:
+            frame.append(None)
+        frame[slot] = value(frame)
+        return body(frame)
+
+    return body_type, run

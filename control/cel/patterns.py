@@ -84,11 +84,20 @@ def syntax_problem(pattern: str) -> str | None:
 
     Case folding and Unicode classes are slow even to parse. So folding is turned off, and each class is parsed alone.
     """
+    if problem := unsupported_escape(pattern):
+        return problem
     classes = dict.fromkeys(match[0] for match in _ESCAPE.finditer(pattern) if match[1])
     simplified = _ESCAPE.sub(lambda match: r"\d" if match[1] else match[0], pattern)
     simplified = _FLAGS.sub(lambda match: match[0].replace("i", "s"), simplified)
     problems = (*map(_class_problem, classes), _parse_problem(simplified))
     return next(filter(None, problems), None)
+
+
+def unsupported_escape(pattern: str) -> str | None:
+    r"""Return Go's error for `\C`, which only RE2 accepts, or None. Stored patterns may have it."""
+    if any(match[0] == r"\C" for match in _ESCAPE.finditer(pattern)):
+        return r"error parsing regexp: invalid escape sequence: `\C`"
+    return None
 
 
 def _parse_problem(pattern: str) -> str | None:

@@ -93,6 +93,7 @@ def compile_expression(
     constructs: Mapping[str, Type] | None = None,
     size_of: SizeOf | None = None,
     stored_variables: Mapping[str, Type] | None = None,
+    has_bind: bool = False,
 ) -> Program:
     """Parse and check an expression. A caller that validates new expressions must check `Program.refusal`.
 
@@ -104,16 +105,17 @@ def compile_expression(
             accepts any field, and has nested types such as `Object.spec`.
         size_of: gives the maximum sizes of the variables' values. With it, the program gets a cost estimate.
         stored_variables: the variables for a stored expression, if earlier releases declared others.
+        has_bind: whether the expression may use `cel.bind`, as only device selectors may.
 
     Raises:
         CompileError: not even a stored expression may have this source.
     """
     results = (result,) if isinstance(result, Type) else tuple(result)
     try:
-        return _compile(Compiler(source, variables, constructs or {}, strict=True), results, size_of)
+        return _compile(Compiler(source, variables, constructs or {}, strict=True, has_bind=has_bind), results, size_of)
     except CompileError as error:
         refusal = error.with_traceback(None)
-    compiler = Compiler(source, stored_variables or variables, constructs or {}, strict=False)
+    compiler = Compiler(source, stored_variables or variables, constructs or {}, strict=False, has_bind=has_bind)
     return replace(_compile(compiler, results, size_of), refusal=refusal)
 
 

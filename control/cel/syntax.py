@@ -421,9 +421,13 @@ class _Parser:
             return Call(position, token.text, None, self.arguments(")"))
         return Name(token.position, token.text)
 
+    def is_end(self, bracket: str, *, has_items: bool) -> bool:
+        """Whether a literal has no further items. An empty literal may have a trailing comma too, as in `[,]`."""
+        return self.is_op(bracket) or (not has_items and self.take(","))
+
     def list(self, opening: _Token) -> Tree:
         items: list[tuple[Tree, bool]] = []
-        while not self.is_op("]"):
+        while not self.is_end("]", has_items=bool(items)):
             optional = self.take("?")
             items.append((self.expression(), optional))
             if not self.take(","):
@@ -433,7 +437,7 @@ class _Parser:
 
     def struct(self, position: int, name: str) -> Tree:
         fields: list[tuple[str, Tree, bool]] = []
-        while not self.is_op("}"):
+        while not self.is_end("}", has_items=bool(fields)):
             optional = self.take("?")
             token = self.next()
             if token.kind not in ("name", "quoted"):
@@ -447,7 +451,7 @@ class _Parser:
 
     def map(self, opening: _Token) -> Tree:
         entries: list[tuple[Tree, Tree, bool]] = []
-        while not self.is_op("}"):
+        while not self.is_end("}", has_items=bool(entries)):
             optional = self.take("?")
             key = self.expression()
             self.expect(":")

@@ -133,11 +133,19 @@ def _validate_keywords(raw: Json, path: str, errors: ErrorList) -> None:
             f"{path}.uniqueItems", "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
         )
     if raw.get("pattern"):
-        try:
-            cel.regex(raw["pattern"])
-        except cel.EvaluationError as error:
-            detail = f"must be a valid regular expression, but isn't: {error}"
-            errors.invalid(f"{path}.pattern", raw["pattern"], detail)
+        _check_pattern(raw["pattern"], f"{path}.pattern", errors)
+
+
+def _check_pattern(pattern: str, path: str, errors: ErrorList) -> None:
+    detail = "must be a valid regular expression, but isn't"
+    try:
+        cel.regex(pattern)
+    except cel.EvaluationError as error:
+        errors.invalid(path, pattern, f"{detail}: {error}")
+        return
+    if problem := cel.unsupported_escape(pattern):
+        with errors.stricter():
+            errors.invalid(path, pattern, f"{detail}: {problem}")
 
 
 def _validate_resource_fields(raw: Json, path: str, errors: ErrorList, *, root: bool) -> None:

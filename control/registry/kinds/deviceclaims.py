@@ -7,14 +7,12 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Mapping, Sequence, Set
-from functools import lru_cache
 from typing import Any, Final
 
-from control import cel
-from control.cel import types
 from control.registry import codec, formats
 from control.registry.documents import value_at
 from control.registry.fielderrors import ErrorList, at
+from control.registry.kinds.deviceselectors import validate_expression
 from control.registry.kinds.pods.placement import validate_node_selector
 from control.registry.kinds.statuses import validate_conditions
 from steersman.document import Document
@@ -32,29 +30,6 @@ ATTRIBUTE_NAME_MAX: Final = 32  # characters after the domain
 PARAMETERS_MAX: Final = 10 << 10  # bytes of JSON
 EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
 
-_BY_DOMAIN: Final = types.map_of(types.STRING, types.map_of(types.STRING, types.DYN))
-_DEVICE: Final = types.Type(
-    "object",
-    name="kubernetes.DRADevice",
-    fields={
-        "driver": types.STRING,
-        "attributes": _BY_DOMAIN,
-        "capacity": _BY_DOMAIN,
-        "allowMultipleAllocations": types.BOOL,
-    },
-)
-
-
-@lru_cache(256)
-def _selector_problem(expression: str) -> str | None:
-    try:
-        cel.compile_expression(expression, {"device": _DEVICE}, types.BOOL)
-    except cel.ResultTypeError as error:
-        return str(error)
-    except cel.CompileError as error:
-        return f"compilation failed: {error}"
-    return None
-
 
 def validate_selectors(selectors: Iterable[Part], path: str, errors: ErrorList) -> None:
     """Check the CEL selectors of a class or a request."""
@@ -65,8 +40,8 @@ def validate_selectors(selectors: Iterable[Part], path: str, errors: ErrorList) 
             return  # compiling each selector takes milliseconds
         if selector.get("cel") is None:
             errors.required(f"{item_path}.cel")
-        elif problem := _selector_problem(selector["cel"].get("expression", "")):
-            errors.invalid(f"{item_path}.cel.expression", selector["cel"].get("expression", ""), problem)
+        else:
+            validate_expression(selector["cel"].get("expression", ""), f"{item_path}.cel.expression", errors)
 
 
 def validate_config(config: Iterable[Part], path: str, errors: ErrorList) -> None:

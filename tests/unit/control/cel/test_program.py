@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from control.cel import EvaluationError, Program, compile_expression
+from control.cel import CompileError, EvaluationError, Program, compile_expression
 from control.cel.types import BOOL, DYN
 
 OBJECT = {"name": "a", "enabled": True}
@@ -26,6 +26,7 @@ WORKING = {
     "'ab'.reverse() == 'ba'": "no matching overload for 'reverse'",
     "[1].existsOne(x, x == 1)": "write exists_one",
     "[1][0u] == 1": "no matching overload for '_[_]'",
+    r"'a'.matches(r'\C')": "invalid escape sequence",
     "size([1],) == 1": "expected an argument",
     "jsonpatch.escapeKey('/') == '~1'": "only mutations",
     "(true ? [] : [1]) != ['a']": "no matching overload for '_!=_'",
@@ -73,6 +74,8 @@ def test_bad_constant_is_refused_when_new_and_fails_when_stored(source: str) -> 
         "optional.none().orValue(true)",
         "(object.enabled ? [] : [true]).all(x, x)",
         "bool(object.enabled)",
+        "[,].size() + {,}.size() == 0",
+        r"!object.name.matches(r'\\C|\Q\C\E')",
         r"object.name.matches(r'(?i)[\p{Greek}A]|\\pX|\Q\pX(\E')",
         r"object.name.matches('\\pL{1,50}')",
     ],
@@ -88,3 +91,14 @@ def test_checking_a_constant_pattern_does_not_compile_it() -> None:
     started = time.process_time()
     assert compiled(source).refusal is None
     assert time.process_time() - started < 0.5  # compiling these patterns takes several seconds
+
+
+@pytest.mark.parametrize("source", ["[,1] == [1]", "[,,] == []", "cel.bind(a, true, a)"])
+def test_expression_is_refused_also_when_stored(source: str) -> None:
+    with pytest.raises(CompileError):
+        compiled(source)
+
+
+def test_bind_gives_a_value_a_name_where_it_is_enabled() -> None:
+    program = compile_expression("cel.bind(a, 2, cel.bind(b, a + 1, a * b))", {}, has_bind=True)
+    assert program.run({}) == 6

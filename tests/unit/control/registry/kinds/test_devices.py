@@ -99,3 +99,40 @@ def test_a_terminating_claim_gets_no_new_consumer() -> None:
     changes = {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}, "status": {"allocation": ALLOCATION}}
     with pytest.raises(ApiError, match="may not be added"):
         update(patched(create(claim()).document, changes), {"status": {"reservedFor": [CONSUMER]}}, "status")
+
+
+def selecting(expression: str) -> Document:
+    return claim({"selectors": [{"cel": {"expression": expression}}]})
+
+
+NESTED_LOOPS = "device.attributes.all(a, device.attributes[a].all(b, device.attributes.all(c, {})))"
+
+
+@pytest.mark.parametrize(
+    ("expression", "message"),
+    [
+        ("device.capacity['a'].b == 1", "no matching overload"),
+        ("device.capacity['a'].b", "must evaluate to bool"),
+        ("[1, 'a'].size() == 2", "expected type 'int'"),
+        ("device.driver.matches('(')", "invalid matches argument"),
+        (NESTED_LOOPS.format("device.attributes[c].all(d, b == d)"), "too complex"),
+        pytest.param(f"device.driver == '{'a' * 11_000}'", "Too long", id="long"),
+    ],
+)
+def test_a_selector_that_kubernetes_refuses_is_refused(expression: str, message: str) -> None:
+    with pytest.raises(ApiError, match=message):
+        create(selecting(expression))
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "device.attributes['a'].b",
+        "device.attributes['a'].b.contains(device.attributes['a'].c)",
+        "device.capacity['a'].b.isLessThan(quantity('1'))",
+        "cel.bind(a, device.attributes['a'], a.all(name, a[name].matches('b')))",
+        NESTED_LOOPS.format("b == c"),
+    ],
+)
+def test_a_selector_that_kubernetes_accepts_is_accepted(expression: str) -> None:
+    create(selecting(expression))
