@@ -73,6 +73,7 @@ def monitored(directory: Path, members: int = 3) -> Iterator[Monitored]:
         stack.callback(shutil.rmtree, repository, ignore_errors=True)
         _schedule_backups(lab, repository)
         prometheus = _install(lab)
+        _wait_for_first_scrapes(prometheus, members, len(lab.nodes))
         (server,) = lab.ready_pods(NAMESPACE, "app.kubernetes.io/name=prometheus")
         (spare_node,) = set(lab.nodes) - {server.spec.node_name}
         traffic = _deploy(lab, {SHOP: server.spec.node_name, BLOG: spare_node})
@@ -98,6 +99,21 @@ def _install(lab: Lab) -> Prometheus:
     registry_images.push_missing(cluster.access(lab.topology), samples)
     status = json.loads(lab.steer("monitoring", "install", "-o", "json"))
     return Prometheus(status["url"])
+
+
+def _wait_for_first_scrapes(prometheus: Prometheus, members: int, nodes: int) -> None:
+    """Wait until Prometheus has a sample of each member and agent.
+
+    A rate leaves out what happened before the first sample. The applications' pods are the only ones that start, so
+    the latency panels of scheduling and of pod starts would otherwise stay empty.
+    """
+
+    def are_scraped() -> bool:
+        assert len(prometheus.instant('up{job="apiserver"} == 1')) == members
+        assert len(prometheus.instant('up{job="kubelet", metrics_path="/metrics"} == 1')) == nodes
+        return True
+
+    eventually(are_scraped, "Prometheus has scraped every member and agent", every=1)
 
 
 def _grafana_stand_in() -> images.BuiltImage:
