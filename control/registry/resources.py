@@ -135,6 +135,7 @@ class Resource:
         record_change: sets transition times in the new object, given the old object and the time (RFC 3339).
         validate: validates a whole object. Its structure and metadata have already been checked.
         validate_update: validates the change from the old object.
+        validate_unchanged: replaces all other validation if an update changes nothing.
         prepare_status: completes the status of a status update, given the old object and the time (RFC 3339).
         validate_status: validates a status update. It must not modify the documents.
         warn: returns warnings for a valid object that is created or updated. Also receives the old object, or None.
@@ -165,6 +166,7 @@ class Resource:
     record_change: Callable[[Document, Document, str], None] = _no_record
     validate: Callable[[Document, ErrorList], None] = _all_valid
     validate_update: Callable[[Document, Document, ErrorList], None] = _all_updates_valid
+    validate_unchanged: Callable[[Document, Document, ErrorList], None] = _all_updates_valid
     prepare_status: Callable[[Document, Document, str], None] = _no_record
     validate_status: Callable[[Document, Document, ErrorList], None] = _all_updates_valid
     warn: Callable[[Document, Document | None], list[str]] = _no_warnings

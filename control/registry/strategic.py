@@ -241,6 +241,12 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
 
 
 def _target_index(schema: Schema, same_key: list[IndexedItem], item: Document) -> int:
-    """Return the index of the item whose keys all match the patch item, or 0 if none does."""
-    full_key = full_key_of(schema, item)
-    return next((index for index, (_, other) in enumerate(same_key) if full_key_of(schema, other) == full_key), 0)
+    """Return the index of the item that a patch item names by its other keys, or else by its `name`.
+
+    If it names none, return 0, because Kubernetes always patches the first item.
+    """
+    if all(name in item for name in schema.list_keys):
+        matches = [full_key_of(schema, other) == full_key_of(schema, item) for _, other in same_key]
+    else:
+        matches = ["name" in item and other.get("name") == item["name"] for _, other in same_key]
+    return matches.index(True) if any(matches) else 0

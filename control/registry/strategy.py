@@ -70,10 +70,13 @@ def prepare_update(
     old: Mapping[str, Any],
     context: Context,
     subresource: str = "",
+    *,
+    validates_unchanged: bool = True,
 ) -> list[str]:
     """Make a decoded document ready to replace `old`, in place; return the warnings.
 
-    If `document == old` afterwards, the update changes nothing and need not be written.
+    If `document == old` afterwards, the update changes nothing and need not be written. With
+    `validates_unchanged`, such an update must still pass a custom kind's transition rules.
 
     Raises:
         ApiError: 400, the names differ; 409, the uid or resourceVersion does not match; 422, with every invalid or
@@ -88,7 +91,7 @@ def prepare_update(
     match subresource:
         case "":
             resource.record_change(document, old, context.timestamp)
-            _update_whole(resource, document, old, errors)
+            _update_whole(resource, document, old, errors, validates_unchanged=validates_unchanged)
         case name if name in resource.subresource_updates:
             update = resource.subresource_updates[name]
             overwrite(document, update.prepare(document, copy(old), context.timestamp))
@@ -112,7 +115,9 @@ def _validate_metadata(resource: Resource, meta: Document, errors: ErrorList) ->
     metadata.validate(meta, resource.namespaced, resource.name_format, errors, any_finalizer=any_finalizer)
 
 
-def _update_whole(resource: Resource, document: Document, old: Document, errors: ErrorList) -> None:
+def _update_whole(
+    resource: Resource, document: Document, old: Document, errors: ErrorList, *, validates_unchanged: bool
+) -> None:
     """Prepare and validate an update of the object itself, as opposed to a subresource."""
     if not resource.is_custom and spec_of(document) != spec_of(old):
         old = _in_current_representation(resource, document, old)
@@ -134,7 +139,9 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
         if changed:
             meta["generation"] = old["metadata"].get("generation", 0) + 1
     if metadata.is_same_but_owners(document, old):
-        return  # an unchanged object cannot have a new error
+        if validates_unchanged:
+            resource.validate_unchanged(document, old, errors)
+        return  # no other rule can find a new error
     causes = _validation_errors(resource, document)
     if causes:
         errors.causes += added_causes(causes, _existing_errors(resource, old))

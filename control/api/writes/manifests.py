@@ -228,6 +228,8 @@ def _check_name(document: Document, name: str) -> None:
 class Apply(Change):
     """Client-side apply: creates the object, or does a three-way merge with the last applied manifest."""
 
+    _validates_unchanged = False  # kubectl would send no request
+
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
         self._request = request

@@ -57,6 +57,7 @@ class Change(Write):
     """
 
     bare = False
+    _validates_unchanged = True  # whether transition rules apply to a write that changes nothing
     _is_post = False  # whether this is a plain create request, which names its object only in the body
 
     def __init__(self, context: ApiContext, allocator: Allocator, options: pb.WriteOptions, caller: Caller) -> None:
@@ -213,7 +214,9 @@ class Change(Write):
             document, entries = await self._mutate(webhooks, request, view, entries)
         context.require_grant(self._caller, resource, document, old, subresource)
         try:
-            warnings += registry.prepare_update(resource, document, old, facts, subresource=subresource)
+            warnings += registry.prepare_update(
+                resource, document, old, facts, subresource=subresource, validates_unchanged=self._validates_unchanged
+            )
         except ApiError as error:
             warnings += await self._excuse(error, resource, document)
         if is_scale:
@@ -418,10 +421,11 @@ def _preview(resource: Resource, op: Op | None, revision: int) -> pb.Object:
     """Return the final state of a deleted object, or the object that a dry run would have written."""
     assert isinstance(op, Put | Delete)
     assert op.value is not None
-    # A deletion shows its own revision. A dry-run update shows the revision that it was planned on, and a dry-run
-    # create shows no revision.
+    # As in Kubernetes, a deleted object shows its version before the deletion, so that a watch from there gets the
+    # DELETED event. A dry-run update shows the version that it was planned on, and a dry-run create shows none.
     revision = revision or op.expect or 0
-    digits = b"%d" % revision if revision else b""
+    version = op.expect if isinstance(op, Delete) else revision
+    digits = b"%d" % version if version else b""
     value = b"".join((op.value[: op.splice], digits, op.value[op.splice :]))
     return object_of(resource, op.key, value if revision else without_revision(value), revision)
 

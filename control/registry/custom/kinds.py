@@ -171,6 +171,7 @@ def _kind(
         name_format=formats.dns_subdomain,
         validate=validator.create,
         validate_update=validator.update,
+        validate_unchanged=validator.unchanged,
         validate_status=validator.update_status,
         columns=columns,
         row=row,

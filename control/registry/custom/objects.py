@@ -48,6 +48,12 @@ class ObjectValidator:
         self._check_scale(document, old, errors)
         self._check_rules(document, errors, old)
 
+    def unchanged(self, document: Document, old: Document, errors: ErrorList) -> None:
+        """Run the transition rules, which can demand a change, as `self > oldSelf` does."""
+        if self._rules is not None and self._rules.has_transition_rules:
+            with errors.stricter():
+                self._rules.check(document, errors, old)
+
     def update_status(self, document: Document, old: Document, errors: ErrorList) -> None:
         """Like `update`, but without the schema's keywords outside the status."""
         schema = self._schema.properties.get("status")

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from contextlib import nullcontext
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 
 from control import cel
@@ -56,6 +56,12 @@ class Rules:
     properties: dict[str, Rules] = field(default_factory=dict)
     items: Rules | None = None
     extra: Rules | None = None  # the rules under additionalProperties
+
+    @cached_property
+    def has_transition_rules(self) -> bool:
+        """Whether a rule of this node or of a descendant uses `oldSelf`."""
+        children = [child for child in (*self.properties.values(), self.items, self.extra) if child is not None]
+        return any(rule.uses_old_self for rule in self.own) or any(child.has_transition_rules for child in children)
 
     def check(self, value: Any, errors: ErrorList, old: Any = _ABSENT, *, path: str = "") -> None:
         """Run the rules on an object that matches its schema. On an update, `old` is the stored object."""

@@ -98,7 +98,17 @@ def _merge_lists(shape: Shape, live: list[Any], config: list[Any]) -> list[Any]:
         element = config_order[config_index]
         config_index += 1
         placed.add(element)
-        result.append(merge(shape.item, live_by_element.get(element), config_items[element]))
+        result.append(_merge_items(shape, live_by_element.get(element), config_items[element]))
         if shared and shared[0] == element:
             shared.popleft()
     return result
+
+
+def _merge_items(shape: Shape, live: Any, config: Any) -> Any:
+    """Merge two items with the same keys. A key that the configuration leaves empty stands for its default."""
+    merged = merge(shape.item, live, config)
+    if live is not None:
+        for name in shape.key_defaults:
+            if name in live and shape.is_unset_key(merged.get(name)):
+                merged = {**merged, name: live[name]}
+    return merged

@@ -149,13 +149,18 @@ def test_the_protocol_of_a_port_can_be_patched(client: Any, service: Any, before
     assert document["spec"]["ports"] == [{"port": 80, "protocol": after, "targetPort": 80}]
 
 
-def test_a_port_without_protocol_patches_the_first_of_its_number_if_none_is_tcp(client: Any, service: Any) -> None:
-    service["spec"]["ports"] = [{"name": one.lower(), "port": 53, "protocol": one} for one in ("SCTP", "UDP")]
-    document = patched(client, client.create(service), {"spec": {"ports": [{"port": 53, "targetPort": 5353}]}})
-    assert [(port["protocol"], port["targetPort"]) for port in document["spec"]["ports"]] == [
-        ("SCTP", 5353),
-        ("UDP", 53),
-    ]
+@pytest.mark.parametrize("order", [{}, {"$setElementOrder/ports": [{"port": 53}, {"port": 53}]}])
+@pytest.mark.parametrize(
+    ("identity", "changed"),
+    [({}, "udp"), ({"name": "udp"}, "udp"), ({"name": "tcp"}, "tcp"), ({"protocol": "TCP"}, "tcp")],
+)
+def test_a_patch_changes_the_first_port_of_its_number_unless_it_names_another(
+    client: Any, service: Any, order: Any, identity: Any, changed: str
+) -> None:
+    service["spec"]["ports"] = [{"name": name, "port": 53, "protocol": name.upper()} for name in ("udp", "tcp")]
+    patch = {"spec": {**order, "ports": [{"port": 53, "targetPort": 5353, **identity}]}}
+    ports = patched(client, client.create(service), patch)["spec"]["ports"]
+    assert [port["name"] for port in ports if port["targetPort"] == 5353] == [changed]
 
 
 def test_deleting_a_port_number_deletes_it_for_every_protocol(client: Any, service: Any) -> None:

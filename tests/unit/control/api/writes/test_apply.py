@@ -172,6 +172,16 @@ async def test_an_empty_protocol_is_tcp_and_gets_a_warning(cluster: Patcher, pro
     assert cluster.warnings[0].startswith('.spec.ports[port=80,protocol="TCP"].protocol is empty')
 
 
+@pytest.mark.parametrize("protocol", [None, ""])
+async def test_an_empty_protocol_does_not_conflict_with_tcp(cluster: Patcher, protocol: Any) -> None:
+    await cluster.create(manifest("v1", "Service", spec={"ports": [{"port": 80, "protocol": "TCP"}]}))
+    with pytest.raises(ApiError) as refused:
+        await cluster.apply(
+            manifest("v1", "Service", spec={"ports": [{"port": 80, "protocol": protocol, "targetPort": 81}]})
+        )
+    assert [cause.field for cause in refused.value.causes] == ['.spec.ports[port=80,protocol="TCP"].targetPort']
+
+
 async def test_null_does_not_conflict_with_a_list_that_an_update_has_emptied(cluster: Patcher) -> None:
     limit_range = await cluster.create(manifest("v1", "LimitRange", spec={"limits": [{"type": "Pod"}]}))
     await cluster.update({**limit_range, "spec": {}})

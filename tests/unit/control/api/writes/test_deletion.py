@@ -58,6 +58,24 @@ async def test_the_last_finalizer_lets_go(api):
     assert await api.keys("/core/configmaps/default/") == []
 
 
+async def test_removing_the_last_finalizer_returns_the_version_before_the_deletion(api):
+    """A watch that starts at this version therefore gets the DELETED event."""
+    await api.config_map("a")
+    await api.client.patch("configmaps", "a", {"metadata": {"finalizers": ["example.test/a"]}})
+    deleting = await api.client.delete("configmaps", "a")
+    request = pb.PatchRequest(
+        type={"kind": "ConfigMap"},
+        namespace="default",
+        name="a",
+        format="MERGE",
+        patch=b'{"metadata":{"finalizers":null}}',
+    )
+    deleted = (await api.handlers.patch(request, api.admin)).object
+    version = msgspec.json.decode(deleted.json)["metadata"]["resourceVersion"]
+    assert version == deleting.document["metadata"]["resourceVersion"]
+    assert deleted.revision > int(version)  # the deletion's own revision, which caches wait for
+
+
 @pytest.mark.parametrize(("propagation", "finalizer"), [("Foreground", "foregroundDeletion"), ("Orphan", "orphan")])
 async def test_propagation_is_left_to_the_garbage_collector(api, propagation, finalizer):
     await api.config_map("a")
@@ -74,6 +92,44 @@ async def test_a_collection_is_deleted_by_selector(api):
     deleted = await api.handlers.delete_collection(request, api.admin)
     assert [item["metadata"]["name"] for item in msgspec.json.decode(deleted.items)] == ["a", "b"]
     assert await api.keys("/core/configmaps/default/") == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("listing", "deletion", "field"),
+    [
+        ({"namespace": "default"}, {"name": "a"}, "delete.name"),
+        ({}, {"namespace": "kube-public"}, "delete.namespace"),
+        ({"namespace": "default"}, {"namespace": "kube-public"}, "delete.namespace"),
+        ({"namespace": "default"}, {"type": {"kind": "Secret"}}, "delete.type"),
+        ({"type": {"api_version": "v1", "kind": "ConfigMap", "resource": "secrets"}}, {}, "type.resource"),
+    ],
+)
+async def test_a_collection_is_not_deleted_if_the_request_also_names_other_objects(api, listing, deletion, field):
+    await api.config_map("a")
+    await api.config_map("b")
+    request = pb.DeleteCollectionRequest(list={"type": {"kind": "ConfigMap"}, **listing}, delete=deletion)
+    with pytest.raises(ApiError, match=field):
+        await api.handlers.delete_collection(request, api.admin)
+    assert await api.keys("/core/configmaps/default/") == ["a", "b"]
+
+
+async def test_a_collection_is_deleted_if_the_request_repeats_its_selection(api):
+    await api.config_map("a")
+    await api.config_map("b")
+    request = pb.DeleteCollectionRequest(
+        list={"type": {"kind": "ConfigMap"}, "namespace": "default", "field_selector": "metadata.name=a"},
+        delete={"type": {"resource": "cm"}, "namespace": "default", "name": "a"},
+    )
+    await api.handlers.delete_collection(request, api.admin)
+    assert await api.keys("/core/configmaps/default/") == ["b"]
+
+
+async def test_an_object_is_not_deleted_if_the_type_names_two_kinds(api):
+    await api.config_map("a")
+    request = pb.DeleteRequest(type={"kind": "Secret", "resource": "cm"}, namespace="default", name="a")
+    with pytest.raises(ApiError, match="set either kind or resource"):
+        await api.handlers.delete(request, api.admin)
+    assert await api.keys("/core/configmaps/default/") == ["a"]
 
 
 async def test_an_eviction_deletes_the_pod_it_names(api):

@@ -200,6 +200,16 @@ def test_the_status_adds_up_the_replica_sets(deployment, owned, now):
     }
 
 
+def test_the_rollback_of_a_recreate_deployment_has_a_deadline(deployment, owned, now):
+    """Kubernetes can keep the previous rollout's NewReplicaSetAvailable, even if no pod ever becomes available."""
+    conditions = [condition(f"Progressing {DONE.replace('s2', 's1')}", lastUpdateTime=EARLIER)]
+    web = deployment(image="web:2", strategy={"type": "Recreate"}, status={"conditions": conditions})
+    result = reconcile(View(web, (owned(1, 0), owned(2, 0))), now)
+    found = condition('Progressing True FoundNewReplicaSet Found new replica set "s2"', lastUpdateTime=NOON)
+    assert found in status_of(result)["conditions"]
+    assert result.requeue_after == pytest.approx(600, abs=0.01)
+
+
 @pytest.mark.parametrize(
     ("before", "counted", "sets", "after", "is_renewed"),
     [
