@@ -36,6 +36,8 @@ IGNORED_VARIABLES: Final = (
     "RESTIC_PROGRESS_FPS",  # would fill restic's output pipe during an upload
 )
 ALREADY_EXISTS: Final = re.compile("config (file )?already (exists|initialized)")  # each backend has its own wording
+BUCKET_DENIED: Final = "BucketExists: Access Denied"  # restic 0.14 with a key that is limited to a prefix (restic#4085)
+PROBE_TIMEOUT_S: Final = 45.0
 NO_SPACE: Final = re.compile(
     "no space left|not enough space|(quota|storage cap) exceeded|insufficient storage", re.IGNORECASE
 )
@@ -126,11 +128,23 @@ class Restic:
         try:
             self.run("init")
         except ResticError as error:
-            if ALREADY_EXISTS.search(str(error)):
-                self.run("cat", "config")  # checks the password, and that the repository can be locked
-                return False
-            raise
+            if BUCKET_DENIED in str(error):
+                self._check_exists(error)
+            elif not ALREADY_EXISTS.search(str(error)):
+                raise
+            self.run("cat", "config")  # checks the password, and that the repository can be locked
+            return False
         return True
+
+    def _check_exists(self, refusal: ResticError) -> None:
+        """Raise ResticError unless a repository that `init` may not look for can be opened."""
+        try:
+            self.read_config(PROBE_TIMEOUT_S)
+        except ResticError as error:
+            raise ResticError(
+                f"{refusal} Check the access key. If it is limited to a prefix, create the repository with restic 0.15 "
+                f"or newer. Opening it failed too: {error}"
+            ) from None
 
     def _check_mounted(self) -> None:
         """Raise BackupError if a new repository would be below an empty mount point."""
