@@ -3,6 +3,7 @@
 Dependents are created before their owners, so that an operator finds its Secrets instead of generating new ones. Owner
 references can therefore only be added in a second pass. Between the passes, an object's fields belong to
 `RESTORE_MANAGER`. That is how a repeated restore tells its own unfinished objects from those that it must not change.
+An object that starts without fields has no manager, so it has the annotation `RESTORING` until the second pass.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from contextlib import AbstractContextManager
 from typing import Any, Final, cast
 
 from steersman.client import AsyncClient
-from steersman.document import Document
+from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.transport import Transport
 from steersman_cli.backup import helm
@@ -24,6 +25,7 @@ from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from steersman_common.notfound import ignoring, or_none
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
+RESTORING: Final = "steersman.io/restoring"
 NO_STATUS: Final = (
     "has no status in the copy, because a status can name resources of the original. Its operator may not know which "
     "replica has the newest data: check the copy's data before you rely on it"
@@ -105,6 +107,8 @@ class ObjectWriter:
             document = objects.first_version(saved)
             if with_status:
                 document = objects.with_saved_status(document, saved)
+            if _is_empty(document):
+                document = _marked(document)
             try:
                 current, created = await self._create_new(document), True
                 self._unfinished_uids.add(current["metadata"]["uid"])
@@ -118,8 +122,7 @@ class ObjectWriter:
             and not is_blank_default_account(saved)
             and not _is_original(current, saved)
         ):
-            current = await self._patch(current, objects.first_version(saved))
-            self._unfinished_uids.add(current["metadata"]["uid"])
+            current = await self._patch(current, _marked(objects.first_version(saved)))
         if not (created or RESTORE_MANAGER in _managers(current)):
             return False
         if objects.is_finished_job(saved) and not objects.is_finished_job(current):
@@ -196,7 +199,7 @@ class ObjectWriter:
 
     async def _finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
         current = await self.current(saved)
-        if current is None or _is_original(current, saved) or not self._is_unfinished(current, saved):
+        if current is None or _is_original(current, saved) or not self._is_unfinished(current):
             return
         references, new_uids = list(current["metadata"].get("ownerReferences", ())), {}
         for reference in saved["metadata"].get("ownerReferences", ()):
@@ -212,16 +215,16 @@ class ObjectWriter:
             current = await self._set_metadata(current, ownerReferences=references)
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
         entries = [entry for entry in entries if entry.get("manager") != RESTORE_MANAGER]
-        await self._set_metadata(current, managedFields=entries or [{}])
+        marker = {"annotations": {RESTORING: None}} if RESTORING in annotations_of(current) else {}
+        await self._set_metadata(current, managedFields=entries or [{}], **marker)
         self._unfinished_uids.discard(current["metadata"]["uid"])
 
-    def _is_unfinished(self, current: Document, saved: Document) -> bool:
-        if current["metadata"]["uid"] in self._unfinished_uids:
-            return True
-        if managers := _managers(current):
-            return RESTORE_MANAGER in managers
-        # An object that was created empty has no manager, even after someone has filled it.
-        return _content(current) == _content(objects.first_version(saved))
+    def _is_unfinished(self, current: Document) -> bool:
+        return (
+            current["metadata"]["uid"] in self._unfinished_uids
+            or RESTORE_MANAGER in _managers(current)
+            or RESTORING in annotations_of(current)
+        )
 
     async def _set_metadata(self, current: Document, **fields: Any) -> Document:
         return await self._patch(
@@ -246,10 +249,22 @@ def _type(document: Document) -> str:
     return f"{document['apiVersion']}/{document['kind']}"
 
 
-def _content(document: Document) -> Document:
-    fields = {key: value for key, value in document.items() if key not in ("metadata", "status")}
+def _marked(document: Document) -> Document:
+    annotations = {**annotations_of(document), RESTORING: "true"}
+    return document | {"metadata": {**document["metadata"], "annotations": annotations}}
+
+
+def _is_empty(document: Document) -> bool:
+    """Whether an object has no field that a manager could own."""
+    fields = {key: value for key, value in document.items() if key not in ("apiVersion", "kind", "metadata", "status")}
     fields |= {key: document["metadata"].get(key) for key in ("labels", "annotations")}
-    return {key: value for key, value in fields.items() if value not in (None, {}, [])}
+    return _has_no_values(fields)
+
+
+def _has_no_values(value: object) -> bool:
+    if isinstance(value, dict):
+        return all(map(_has_no_values, value.values()))
+    return not value
 
 
 def _managers(current: Document, subresource: str = "") -> list[str]:

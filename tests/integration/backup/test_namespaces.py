@@ -145,27 +145,25 @@ def test_an_interrupted_restore_can_be_repeated(cluster: BackupCluster) -> None:
 
 @pytest.mark.parametrize("verb", ["patch", "apply"])
 def test_an_empty_object_gets_its_owner_although_a_controller_fills_it_first(cluster, verb):
+    """The second pass has a writer of its own, as in a repeated restore."""
     owner = cluster.client.get("namespaces", "default")
     reference = {"apiVersion": "v1", "kind": "Namespace", "name": "default", "uid": owner["metadata"]["uid"]}
     metadata = {"name": verb, "namespace": "default", "uid": "saved", "ownerReferences": [reference]}
     saved = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
 
-    async def first_pass(client):
-        await (writer := ObjectWriter(client, pytest.fail)).create(saved)
-        return writer
-
-    writer = cluster.client.call(first_pass)
+    cluster.client.call(lambda client: ObjectWriter(client, pytest.fail).create(saved))
     if verb == "patch":
         cluster.client.patch("configmaps", verb, {"data": {"a": "b"}}, "default")
     else:
         cluster.program("kubectl apply --server-side -n default -f -", SETTINGS.replace("settings", verb) + "{a: b}")
-    cluster.client.call(lambda _: writer.finish(saved, {reference["uid"]: owner}))
+    cluster.client.call(lambda client: ObjectWriter(client, pytest.fail).finish(saved, {reference["uid"]: owner}))
     restored = cluster.client.get("configmaps", verb, "default")
     assert (restored["data"], restored["metadata"].get("ownerReferences")) == ({"a": "b"}, [reference])
+    assert not restored["metadata"].get("annotations")
 
 
-@pytest.mark.parametrize("change", [{"data": {"a": "b"}}, {"metadata": {"labels": {"a": "b"}}}, {"immutable": False}])
-def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_content(cluster, change):
+@pytest.mark.parametrize("change", [{"data": {"a": "b"}}, {"metadata": {}}])
+def test_an_empty_object_of_the_user_gets_no_owners(cluster, change):
     """Keep this test last: the others restore the latest backup."""
     cluster.create_namespace(namespace := f"untracked-{min(change)}")
 
@@ -182,5 +180,6 @@ def test_an_object_without_field_managers_gets_owners_only_if_it_has_the_saved_c
     create("theirs")  # an object that is created empty stays without managers
     cluster.client.patch("configmaps", "theirs", change, namespace)
     cluster.steer(f"backup restore -n {namespace}")
-    assert cluster.client.get("configmaps", "ours", namespace)["metadata"]["ownerReferences"] == [owner]
+    ours = cluster.client.get("configmaps", "ours", namespace)["metadata"]
+    assert (ours["ownerReferences"], ours.get("annotations")) == ([owner], None)
     assert "ownerReferences" not in cluster.client.get("configmaps", "theirs", namespace)["metadata"]
