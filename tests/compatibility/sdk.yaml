@@ -463,8 +463,9 @@ steersman.images.archives.OCI_MANIFEST: value
 steersman.images.archives.PACKED: value
 steersman.images.archives.PIECE: value
 steersman.images.archives.Reference: steersman_common.images.reference.Reference
-steersman.images.archives.opened: (source)
+steersman.images.archives.opened: '(source, check_room=...)'
 steersman.images.archives.total: (blobs)
+steersman.images.archives.unlimited: steersman_common.images.expansion.unlimited
 steersman.images.archives.unpacked: steersman_common.images.packing.unpacked
 steersman.images.buildah: module
 steersman.images.buildah.BUILD: value
@@ -483,6 +484,7 @@ steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
 steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman_common.images.reference.Reference
+steersman.images.buildah.ScratchRoom: steersman_cli.images.room.ScratchRoom
 steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
 steersman.images.buildah.ensure: (say)
 steersman.images.buildah.renamed: steersman.deprecation.renamed
@@ -496,6 +498,7 @@ steersman.images.cluster_registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.list: ()
 steersman.images.cluster_registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.cluster_registry.ClusterRegistry.nodes: ()
 steersman.images.cluster_registry.ClusterRegistry.of: (cluster)
 steersman.images.cluster_registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
 steersman.images.cluster_registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
@@ -504,6 +507,7 @@ steersman.images.cluster_registry.ClusterRegistry.stored_name: (image)
 steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
 steersman.images.cluster_registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.cluster_registry.MANIFESTS: value
+steersman.images.cluster_registry.Node: steersman.types.core.Node
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
 steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
@@ -513,6 +517,9 @@ steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
 steersman.images.packing.decompressing: (stream)
 steersman.images.packing.unpacked: '(file, allowed=0)'
+steersman.images.packing.NoRoomError: steersman_common.volumes.room.NoRoomError
+steersman.images.packing.decompressing: (stream)
+steersman.images.packing.unpacked: '(file, allowed=0, check_room=...)'
 steersman.images.reference: module
 steersman.images.reference.DEFAULT_DOMAIN: value
 steersman.images.reference.ImageNameError: callable
@@ -530,6 +537,7 @@ steersman.images.registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
 steersman.images.registry.ClusterRegistry.list: ()
 steersman.images.registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.registry.ClusterRegistry.nodes: ()
 steersman.images.registry.ClusterRegistry.of: (cluster)
 steersman.images.registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
@@ -539,6 +547,7 @@ steersman.images.registry.ConfigError: steersman.config.ConfigError
 steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
 steersman.images.registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.registry.MANIFESTS: value
+steersman.images.registry.Node: steersman.types.core.Node
 steersman.images.registry.READ_TIMEOUT_S: value
 steersman.images.registry.Reference: steersman_common.images.reference.Reference
 steersman.images.registry.Registry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''')'
@@ -547,6 +556,7 @@ steersman.images.registry.Registry.blob: '(image, digest)'
 steersman.images.registry.Registry.has_blob: '(image, digest)'
 steersman.images.registry.Registry.list: ()
 steersman.images.registry.Registry.manifest: '(image, target='''')'
+steersman.images.registry.Registry.nodes: ()
 steersman.images.registry.Registry.of: (cluster)
 steersman.images.registry.Registry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.Registry.put_manifest: '(image, media_type, data, target='''')'

@@ -13,6 +13,7 @@ from steersman_cli.backup.catalog import Backup, Manifest, Omission
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.images import archives, transfer
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.room import ScratchRoom
 from steersman_cli.volumes.transfer import Progress
 from steersman_common.images.reference import Reference, parse
 from steersman_common.process.scratch import scratch_directory
@@ -73,10 +74,12 @@ def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Refere
     if not needed or part is None:
         return []
     progress.begin(f"restoring {len(needed)} image{'s' * (len(needed) != 1)}", part.size)
+    room = ScratchRoom(registry.nodes)
     with tempfile.TemporaryDirectory(dir=scratch_directory()) as directory:
         path = Path(directory, FILE)
         with path.open("wb") as file:
             for chunk in backup.read(part):
+                room.check(len(chunk))
                 progress.advance(file.write(chunk))
         with archives.opened(path) as archive:
             for saved in archive.images():

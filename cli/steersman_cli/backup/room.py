@@ -24,17 +24,15 @@ from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.backup.restic import NoSpaceError, Restic
 from steersman_cli.machine import nodepages
+from steersman_cli.machine.floors import assumed_space, floor_of_local_agent, nearest_existing
 from steersman_cli.volumes.listing import list_trash
 from steersman_common.notfound import ignoring
 from steersman_common.volumes.listing import Volume
-from steersman_common.volumes.local import DEFAULT_PARENT
-from steersman_common.volumes.room import Floor, Space, disk_id, floor_of, statvfs
+from steersman_common.volumes.room import Floor, Space, disk_id, floor_of
 
 BUFFERED_MAX: Final = 64 << 20  # bytes that restic may have read and not written yet: four of its pack files
 CACHE_BYTES: Final = 256 << 20  # the space that restic's cache needs: the index of a few terabytes
 NODE_TIMEOUT_S: Final = 15.0
-ASSUMED_SHARE: Final = 0.17  # of a disk: the most that an agent with the default eviction thresholds keeps free
-AGENT_DIRECTORIES: Final = (Path(DEFAULT_PARENT), Path(DEFAULT_PARENT).with_name("node"))
 
 
 async def floor_for(client: AsyncClient, directory: Path) -> Floor | None:
@@ -42,9 +40,9 @@ async def floor_for(client: AsyncClient, directory: Path) -> Floor | None:
     if sys.platform != "linux":  # nodes run only on Linux
         return None
     try:
-        return floor_of(_nearest_existing(directory), await client.list(Node))
+        return floor_of(nearest_existing(directory), await client.list(Node))
     except ApiError:
-        return _floor_of_local_agent(directory)
+        return floor_of_local_agent(directory)
 
 
 async def guarded(client: AsyncClient, restic: Restic, *, uploads: bool = True) -> Restic:
@@ -57,8 +55,8 @@ async def guarded(client: AsyncClient, restic: Restic, *, uploads: bool = True) 
     limits = []
     if restic.directory is not None and (floor := await _floor_of_repository(client, restic.directory)):
         remedy = "use a repository on another disk, or delete old backups with `steer backup prune --keep N`"
-        limits.append((_nearest_existing(restic.directory), floor, remedy))
-        restic = replace(restic, spare_bytes=partial(floor.spare_bytes, _nearest_existing(restic.directory)))
+        limits.append((nearest_existing(restic.directory), floor, remedy))
+        restic = replace(restic, spare_bytes=partial(floor.spare_bytes, nearest_existing(restic.directory)))
     if uploads and (floor := await floor_for(client, temporary)):
         limits.append((temporary, floor, "set TMPDIR to another disk"))
 
@@ -74,9 +72,9 @@ async def guarded(client: AsyncClient, restic: Restic, *, uploads: bool = True) 
 
 def guarded_without_cluster(restic: Restic) -> Restic:
     """Like `guarded`, for commands that need no cluster. It assumes the default floor on the disks of a local agent."""
-    restic = _without_cache_below(_floor_of_local_agent(_cache_directory(restic)), restic)
-    if restic.directory is not None and (floor := _floor_of_local_agent(restic.directory)):
-        return replace(restic, spare_bytes=partial(floor.spare_bytes, _nearest_existing(restic.directory)))
+    restic = _without_cache_below(floor_of_local_agent(_cache_directory(restic)), restic)
+    if restic.directory is not None and (floor := floor_of_local_agent(restic.directory)):
+        return replace(restic, spare_bytes=partial(floor.spare_bytes, nearest_existing(restic.directory)))
     return restic
 
 
@@ -84,7 +82,7 @@ async def _floor_of_repository(client: AsyncClient, directory: Path) -> Floor | 
     """Ask the nodes that have trash too, because their advice names it, and older agents report no floor."""
     if sys.platform != "linux":
         return None
-    floors = await _floors_of_trash(client, _nearest_existing(directory))
+    floors = await _floors_of_trash(client, nearest_existing(directory))
     if reported := await floor_for(client, directory):
         floors.append(reported)
     return max(floors, key=lambda floor: floor.space, default=None)
@@ -99,32 +97,11 @@ def _cache_directory(restic: Restic) -> Path:
 
 
 def _without_cache_below(floor: Floor | None, restic: Restic) -> Restic:
-    directory = _nearest_existing(_cache_directory(restic))
+    directory = nearest_existing(_cache_directory(restic))
     if floor is None or "--no-cache" in restic.flags or floor.spare_bytes(directory) >= CACHE_BYTES:
         return restic
     restic.warn(f"restic runs without its cache, which is slower, because the disk of {directory} is nearly full")
     return replace(restic, flags=(*restic.flags, "--no-cache"))
-
-
-def _floor_of_local_agent(directory: Path) -> Floor | None:
-    if sys.platform != "linux":
-        return None
-    directory = _nearest_existing(directory)
-    for path in AGENT_DIRECTORIES:
-        with suppress(OSError):
-            if path.stat().st_dev == directory.stat().st_dev:
-                return Floor("this node", _assumed_space(directory))
-    return None
-
-
-def _assumed_space(directory: Path) -> Space:
-    disk = statvfs(directory)
-    return Space(int(ASSUMED_SHARE * disk.f_blocks * disk.f_frsize), int(ASSUMED_SHARE * disk.f_files))
-
-
-def _nearest_existing(directory: Path) -> Path:
-    directory = directory.absolute()
-    return next(path for path in (directory, *directory.parents) if os.path.exists(path))  # noqa: PTH110 - never raises
 
 
 async def _floors_of_trash(client: AsyncClient, directory: Path) -> list[Floor]:
@@ -149,5 +126,5 @@ def _assumed_floors(directory: Path, trash: Sequence[Volume]) -> list[Floor]:
             with suppress(OSError):
                 if path.stat().st_dev == directory.stat().st_dev:
                     advice = f"Start or upgrade the agent of {volume.node}, which may need less"
-                    return [Floor(volume.node, _assumed_space(directory), advice)]
+                    return [Floor(volume.node, assumed_space(directory), advice)]
     return []

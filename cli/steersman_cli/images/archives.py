@@ -12,7 +12,6 @@ from __future__ import annotations
 import hashlib
 import io
 import json
-import shutil
 import tarfile
 import tempfile
 from collections.abc import Iterable, Iterator
@@ -23,6 +22,7 @@ from typing import IO, Any, Final
 
 from steersman_common.images import expansion, reference
 from steersman_common.images import manifests as image_manifests
+from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.images.packing import unpacked
 from steersman_common.images.reference import Reference
 from steersman_common.process import scratch
@@ -222,7 +222,7 @@ def _descriptor(media_type: str, blob: Blob) -> dict[str, Any]:
 
 
 @contextmanager
-def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
+def opened(source: Path | IO[bytes], check_room: CheckRoom = unlimited) -> Iterator[Archive]:
     """Open an archive file, an OCI layout directory or an archive stream. Raises ArchiveError, OSError."""
     if isinstance(source, Path) and source.is_dir():
         yield Archive(source)
@@ -233,9 +233,11 @@ def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
         else source.open("rb") as file
     ):
         if not isinstance(source, Path):
-            shutil.copyfileobj(source, file, PIECE)
+            while piece := source.read(PIECE):
+                check_room(len(piece))
+                file.write(piece)
             file.seek(0)
-        with unpacked(file) as plain:
+        with unpacked(file, check_room=check_room) as plain:
             try:
                 archive = tarfile.open(fileobj=plain, mode="r:")  # noqa: SIM115 - closed below
             except tarfile.TarError:

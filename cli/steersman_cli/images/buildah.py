@@ -25,6 +25,7 @@ from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import bases as image_bases
 from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine import debian
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
@@ -41,6 +42,7 @@ location = "docker.io"
 [[registry.mirror]]
 location = "{cluster}/docker.io"
 """
+_WRITING = ("build", "pull")  # the commands that write layers to temporary files
 _STANDARD_ERROR = 2  # the build log goes to this descriptor, so that `-o json` prints only JSON
 # Rules for one repository. Buildah matches them without the tag.
 _DIRECT = '[[registry]]\nprefix = "{repository}"\nlocation = "{repository}"\n'
@@ -86,6 +88,7 @@ class Buildah:
         self._server = server
         self._certificates = certificates
         self._registries = registries
+        self._room = ScratchRoom.of(cluster)
 
     def build(
         self,
@@ -210,11 +213,9 @@ class Buildah:
         if environment.get("HTTPS_PROXY") or environment.get("https_proxy"):  # the cluster is never behind the proxy
             excluded = environment.get("NO_PROXY") or environment.get("no_proxy")
             environment["NO_PROXY"] = environment["no_proxy"] = ",".join(filter(None, (excluded, self._server)))
-        result = subprocess.run(command, check=False, env=environment, stdout=stdout)
-        if result.returncode:
-            raise BuildError(
-                f"{self._program} {words[0]} failed with exit code {result.returncode}: see above{_rootless_advice()}"
-            )
+        room = self._room if words[0] in _WRITING else ScratchRoom()
+        if code := room.run(command, environment, stdout):
+            raise BuildError(f"{self._program} {words[0]} failed with exit code {code}: see above{_rootless_advice()}")
 
 
 def _inherited_limits() -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Callable
 from typing import IO, Final
 
 from steersman_common.process.scratch import scratch_directory
@@ -17,7 +18,16 @@ class ExpansionError(ValueError):
     """An archive expands beyond the size limit."""
 
 
-def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int, allowed: int = 0) -> None:
+CheckRoom = Callable[[int], None]  # raises NoRoomError unless that many more bytes may be written
+
+
+def unlimited(_pending: int) -> None:
+    """The `CheckRoom` of a disk that no node uses."""
+
+
+def copy_expanded(
+    source: IO[bytes], target: IO[bytes], compressed_size: int, allowed: int = 0, check_room: CheckRoom = unlimited
+) -> None:
     """Copy a decompressing stream to a temporary file. Raises ExpansionError, and what reading the stream raises.
 
     `allowed` replaces ALWAYS_ALLOWED.
@@ -33,4 +43,5 @@ def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int, al
             )
         if written > free:
             raise ExpansionError(f"it does not fit into {directory} when decompressed: set TMPDIR to a larger disk")
+        check_room(len(piece))
         target.write(piece)

@@ -17,6 +17,7 @@ import zstandard
 
 from steersman_common.images import expansion
 from steersman_common.process import scratch
+from steersman_common.volumes.room import NoRoomError
 
 _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
     b"\x1f\x8b": gzip.open,
@@ -29,7 +30,9 @@ _ERRORS: Final = (EOFError, zlib.error, lzma.LZMAError, zstandard.ZstdError)
 
 
 @contextmanager
-def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
+def unpacked(
+    file: IO[bytes], allowed: int = 0, check_room: expansion.CheckRoom = expansion.unlimited
+) -> Iterator[IO[bytes]]:
     """Yield the decompressed contents of a file as a seekable file. Uncompressed files are yielded unchanged.
 
     `allowed` overrides the 1 GiB to which any file may expand. Raises ValueError if the file is corrupt or expands too
@@ -44,7 +47,9 @@ def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
     with tempfile.TemporaryFile(dir=scratch.scratch_directory()) as plain:
         try:
             with opener(file) as stream:
-                expansion.copy_expanded(stream, plain, size, allowed)
+                expansion.copy_expanded(stream, plain, size, allowed, check_room)
+        except NoRoomError:
+            raise
         except (OSError, *_ERRORS) as error:
             raise _corrupt(error) from None
         plain.seek(0)

@@ -106,6 +106,13 @@ def test_a_manifest_whose_layers_never_came_is_refused(control):
         images.put_manifest(parse("half:v1"), OCI, json.dumps(missing).encode())
 
 
+async def test_the_nodes_are_listed_for_their_disk_floors(control):
+    async with control.client() as client:
+        await client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "floors"}})
+    with registry(control) as images:
+        assert "floors" in [node.name for node in await asyncio.to_thread(images.nodes)]
+
+
 def test_damaged_content_is_refused(control):
     with registry(control) as images, pytest.raises(ApiError, match="has the digest"):
         images.put_blob(WEB, digest_of(b"promised"), 4, (b"sent",))

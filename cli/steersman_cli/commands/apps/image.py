@@ -28,6 +28,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.images import archives, buildah, copying, transfer
 from steersman_cli.images.building import builders
 from steersman_cli.images.cluster_registry import ClusterRegistry, StoredImage
+from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import namespaces
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
@@ -222,7 +223,7 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
         )
     origin: Path | IO[bytes] = sys.stdin.buffer if source == "-" else path
     try:
-        with archives.opened(origin) as archive, _registry(session) as registry:
+        with _registry(session) as registry, archives.opened(origin, ScratchRoom(registry.nodes).check) as archive:
             loaded = transfer.load(archive, registry, names, _print_progress)
     except FileNotFoundError:
         raise click.ClickException(f"{source}: no such file") from None

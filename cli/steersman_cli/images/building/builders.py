@@ -26,6 +26,7 @@ from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewriter
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
+from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine.offline import offline
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
@@ -145,7 +146,9 @@ class Builder:
         """Write the Dockerfile for the builder to `directory`, and return the context and options. Raises ValueError."""
         generated, file, ignore_file = directory / "context", directory / "Dockerfile", request.ignore_file
         patterns = ignore_file.read_text(encoding="utf-8-sig", errors="replace").splitlines() if ignore_file else ()
-        context = files.Context(Path(request.context).resolve(), Patterns(patterns))
+        context = files.Context(
+            Path(request.context).resolve(), Patterns(patterns), ScratchRoom.of(self._cluster).check
+        )
         parsed, used = evaluator.dockerfile, evaluator.used_stages("".join(request.values("--target")))
         with ClusterRegistry.of(self._cluster) as registry:
             bases.check_platforms(registry, evaluator, used)

@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import IO, Any
 
 from steersman.config import ClusterConfig
@@ -21,6 +22,7 @@ from steersman_cli.images import archives, bases, stored, transfer
 from steersman_cli.images.buildah import BuildError
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.dockerfile.request import Request
+from steersman_cli.images.room import ScratchRoom
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images import platforms
 from steersman_common.images.errors import RegistryError
@@ -37,6 +39,7 @@ class Docker:
     def __init__(self, cluster: ClusterConfig, say: Callable[[str], None]) -> None:
         self._cluster = cluster
         self._say = say
+        self._room = ScratchRoom.of(cluster)
 
     def build(
         self,
@@ -77,7 +80,7 @@ class Docker:
                 manifest = platforms.select(top, platform, manifests.get)[-1]
                 private = parse(f"{BASES}:{manifest.digest.partition(':')[2][:32]}")
                 if not self._inspect(private):
-                    _load(registry, name, manifest, private)
+                    _load(registry, name, manifest, private, self._room)
                 options += [
                     "--build-context",
                     f"{key}{f'::{platform}' if top.is_index else ''}=docker-image://{private}",
@@ -86,10 +89,11 @@ class Docker:
 
     def push_to_cluster(self, name: Reference) -> None:
         """Load an image of Docker into the cluster. Raises BuildError, ApiError."""
-        with tempfile.TemporaryFile(dir=scratch_directory()) as file:
-            _run("save", str(name), stdout=file)
-            file.seek(0)
-            with archives.opened(file) as archive, ClusterRegistry.of(self._cluster) as registry:
+        with tempfile.TemporaryDirectory(prefix="steer-image-", dir=scratch_directory()) as directory:
+            path = Path(directory, "image.tar")
+            with path.open("wb") as file:
+                _check("save", self._room.run(("docker", "save", str(name)), os.environ, file))
+            with archives.opened(path, self._room.check) as archive, ClusterRegistry.of(self._cluster) as registry:
                 transfer.load(archive, registry, [name], self._say)
 
     def config_of(self, name: Reference) -> dict[str, Any]:
@@ -104,7 +108,14 @@ class Docker:
         return dict(json.loads(result.stdout)[0]) if result.returncode == 0 else {}
 
 
-def _load(registry: ClusterRegistry, name: Reference, manifest: image_manifests.Manifest, private: Reference) -> None:
+def _load(
+    registry: ClusterRegistry,
+    name: Reference,
+    manifest: image_manifests.Manifest,
+    private: Reference,
+    room: ScratchRoom,
+) -> None:
+    room.check(sum(part["size"] for part in image_manifests.parts_of(manifest.document)))
     with tempfile.TemporaryFile(dir=scratch_directory()) as file:
         writer = archives.ArchiveWriter(file)
         writer.add(manifest.digest, len(manifest.data), io.BytesIO(manifest.data))
@@ -117,13 +128,12 @@ def _load(registry: ClusterRegistry, name: Reference, manifest: image_manifests.
         _run("load", "--quiet", stdin=file)
 
 
-def _run(
-    *words: str,
-    variables: Mapping[str, str] | None = None,
-    stdin: IO[bytes] | None = None,
-    stdout: IO[bytes] | int = subprocess.DEVNULL,
-) -> None:
+def _run(*words: str, variables: Mapping[str, str] | None = None, stdin: IO[bytes] | None = None) -> None:
     environment = {**os.environ, **(variables or {})}
-    result = subprocess.run(("docker", *words), check=False, env=environment, stdin=stdin, stdout=stdout)
-    if result.returncode:
-        raise BuildError(f"docker {words[0]} failed with exit code {result.returncode}: see above")
+    result = subprocess.run(("docker", *words), check=False, env=environment, stdin=stdin, stdout=subprocess.DEVNULL)
+    _check(words[0], result.returncode)
+
+
+def _check(command: str, exit_code: int) -> None:
+    if exit_code:
+        raise BuildError(f"docker {command} failed with exit code {exit_code}: see above")

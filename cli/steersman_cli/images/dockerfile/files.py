@@ -16,6 +16,7 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 from steersman_cli.images.ignore import Patterns
+from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.transport import networkerrors
 
 DOWNLOAD_TIMEOUT_S = 60  # timeout of each read, not of the whole download
@@ -27,6 +28,7 @@ class Context:
 
     root: Path
     ignored: Patterns
+    check_room: CheckRoom = unlimited
 
     def copy(self, sources: Sequence[str], to: Path, *, parents: bool, excluded: Patterns) -> None:
         """Do what COPY does, with `--parents` and `--exclude`, into a new directory. Raises OSError, ValueError."""
@@ -80,6 +82,7 @@ class Context:
             _make_directory(target, like=source)
         elif source.is_symlink() or source.is_file():
             target.unlink(missing_ok=True)
+            self.check_room(source.lstat().st_size)
             shutil.copy2(source, target, follow_symlinks=follow)
 
 
