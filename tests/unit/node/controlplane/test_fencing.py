@@ -1,3 +1,5 @@
+"""When a node that is cut off from the control plane stops its pods."""
+
 from __future__ import annotations
 
 import math
@@ -8,49 +10,74 @@ import pytest
 from node.controlplane.fencing import UNREACHABLE, Terms, deadline, fence, next_deadline
 from steersman.types import Pod
 
-LEASE = {"annotations": {"steersman.io/fencing": "lease"}}
+LAST_HEARTBEAT = 100.0  # on the monotonic clock
+LEASE_S = 8.0
+LEASE_END = LAST_HEARTBEAT + LEASE_S
+TERMS = Terms(acknowledged=LAST_HEARTBEAT, lease_s=LEASE_S)
+NEVER = math.inf
 
 
-def tolerating(pod: Any, name: str, *seconds: float | None) -> Pod:
-    tolerations = [
-        {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
-        | ({} if s is None else {"tolerationSeconds": s})
-        for s in seconds
-    ]
-    return Pod.from_dict(pod(name, tolerations=tolerations, metadata=LEASE))
+def unreachable_for(seconds: int | None, effect: str = "NoExecute") -> dict[str, Any]:
+    """Return a toleration of an unreachable node. None tolerates it forever."""
+    return {"key": UNREACHABLE, "operator": "Exists", "effect": effect, "tolerationSeconds": seconds}
+
+
+def fenced_pod(*tolerations: dict[str, Any]) -> Pod:
+    metadata = {"name": "db", "annotations": {"steersman.io/fencing": "lease"}}
+    return Pod.from_dict({"metadata": metadata, "spec": {"containers": [], "tolerations": list(tolerations)}})
+
+
+def ordinary_pod() -> Pod:
+    return Pod.from_dict({"metadata": {"name": "web"}, "spec": {"containers": []}})
 
 
 @pytest.mark.parametrize(
-    ("seconds", "at"),
-    [((), 18.0), ((5,), 23.0), ((None,), math.inf), ((5, 60), 23.0), ((None, 5), 23.0), ((-3,), 18.0)],
+    ("tolerations", "tolerated_s"),
+    [
+        pytest.param([], 0, id="none"),
+        pytest.param([unreachable_for(5)], 5, id="limited"),
+        pytest.param([unreachable_for(None)], NEVER, id="unlimited"),
+        pytest.param([unreachable_for(5), unreachable_for(60)], 5, id="the shorter of two"),
+        pytest.param([unreachable_for(None), unreachable_for(5)], 5, id="limited and unlimited"),
+        pytest.param([unreachable_for(-3)], 0, id="negative"),
+        pytest.param([{"operator": "Exists"}], NEVER, id="of every taint"),
+        pytest.param([unreachable_for(None, effect="NoSchedule")], 0, id="of another effect"),
+    ],
 )
-def test_a_pod_lives_for_the_lease_and_its_shortest_toleration(pod: Any, seconds: Any, at: float) -> None:
-    assert deadline(tolerating(pod, "p", *seconds), Terms(10.0, 8.0)) == at
+def test_the_deadline_is_the_end_of_the_lease_plus_the_toleration(tolerations: Any, tolerated_s: float) -> None:
+    assert deadline(fenced_pod(*tolerations), TERMS) == LEASE_END + tolerated_s
 
 
-def test_a_toleration_of_everything_counts_and_one_of_other_taints_does_not(pod: Any) -> None:
-    everything = Pod.from_dict(pod(tolerations=[{"operator": "Exists"}], metadata=LEASE))
-    other = Pod.from_dict(
-        pod(tolerations=[{"key": UNREACHABLE, "operator": "Exists", "effect": "NoSchedule"}], metadata=LEASE)
+def test_a_pod_without_the_annotation_has_no_deadline() -> None:
+    assert deadline(ordinary_pod(), TERMS) == NEVER
+
+
+def test_every_pod_has_a_deadline_under_an_older_leader() -> None:
+    terms = Terms(acknowledged=LAST_HEARTBEAT, lease_s=LEASE_S, everyone=True)
+    assert deadline(ordinary_pod(), terms) == LEASE_END
+
+
+def test_a_node_that_never_had_a_session_sets_no_deadline() -> None:
+    assert deadline(fenced_pod(), Terms(acknowledged=-math.inf, lease_s=0)) == NEVER
+
+
+def test_a_pod_is_stopped_exactly_at_its_deadline() -> None:
+    pods = {"limited": fenced_pod(unreachable_for(5)), "unlimited": fenced_pod(unreachable_for(None))}
+    assert fence(pods, TERMS, now=LEASE_END + 4.99) == []
+    assert [stopped.uid for stopped in fence(pods, TERMS, now=LEASE_END + 5)] == ["limited"]
+
+
+def test_the_reason_names_the_lease_and_the_toleration() -> None:
+    (stopped,) = fence({"db": fenced_pod(unreachable_for(5))}, TERMS, now=LAST_HEARTBEAT + 20)
+    assert stopped.reason == (
+        "no heartbeat was acknowledged for 20.0 s, which exceeds the lease of 8 s plus the pod's toleration of 5 s"
     )
-    assert deadline(everything, Terms(0, 8)) == math.inf
-    assert deadline(other, Terms(0, 8)) == 8
 
 
-def test_only_pods_that_ask_for_it_are_fenced_unless_an_older_leader_counts_on_all(pod: Any) -> None:
-    plain = Pod.from_dict(pod())
-    assert deadline(plain, Terms(0, 8)) == math.inf
-    assert deadline(plain, Terms(0, 8, everyone=True)) == 8
-    assert deadline(tolerating(pod, "p"), Terms(-math.inf, 0)) == math.inf, "no control plane ever counted on this node"
+def test_the_next_deadline_is_the_earliest() -> None:
+    pods = [fenced_pod(unreachable_for(60)), fenced_pod(unreachable_for(5)), ordinary_pod()]
+    assert next_deadline(pods, TERMS) == LEASE_END + 5
 
 
-def test_the_fence_falls_exactly_at_the_deadline_and_says_why(pod: Any) -> None:
-    pods = {"a": tolerating(pod, "a", 5), "b": tolerating(pod, "b", None)}
-    terms = Terms(10.0, 8.0)
-    assert fence(pods, terms, 22.99) == []
-    (stopped,) = fence(pods, terms, 23.0)
-    assert stopped.uid == "a"
-    assert "13.0 s" in stopped.reason
-    assert "8 s" in stopped.reason
-    assert next_deadline(pods.values(), terms) == 23.0
-    assert next_deadline([], terms) == math.inf
+def test_a_node_without_pods_has_no_next_deadline() -> None:
+    assert next_deadline([], TERMS) == NEVER
