@@ -13,13 +13,13 @@ from decimal import Decimal
 from typing import Any, Final
 
 from control.registry import Resource
-from control.registry.kinds.persistentvolumes import class_of
 from control.registry.kinds.pods.lifecycle import FINISHED
 from control.registry.kinds.quotas import COMPUTE, STORAGE, STORAGE_CLASS_SUFFIX
 from steersman import quantity
 from steersman.document import Document
 from steersman.errors import ApiError, forbidden
 from steersman_common.pods.resources import Amounts, format_quantity, from_spec, qos_class, total_limits, total_requests
+from steersman_common.volumes import classes
 
 Objects = Callable[[Resource, str], Sequence[Mapping[str, Any]]]  # lists the objects of a kind in a namespace
 # A quota can count these resources by their plain name, without the `count/` prefix.
@@ -92,7 +92,7 @@ def _claim_usage(claim: Mapping[str, Any]) -> Amounts:
     # After a failed expansion the request can be lowered, while the volume may keep its larger size.
     requested = max(requested, quantity.parse(allocated_storage(claim)))
     counted = {STORAGE: requested}
-    name = class_of(claim)
+    name = classes.class_name(claim)
     if name:
         counted[f"{name}{STORAGE_CLASS_SUFFIX}{STORAGE}"] = requested
         counted[f"{name}{STORAGE_CLASS_SUFFIX}persistentvolumeclaims"] = ONE

@@ -6,11 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from control.admission.chain import CREATE, UPDATE, Request, View, newest_name
-from control.registry.kinds.persistentvolumes import class_of
-from control.registry.kinds.pods.warnings import CLASS_ANNOTATION
 from control.registry.kinds.storage import is_default
 from steersman import quantity
 from steersman.errors import ApiError
+from steersman_common.volumes import classes
 
 
 def admit(request: Request, view: View) -> ApiError | None:
@@ -26,7 +25,7 @@ def admit(request: Request, view: View) -> ApiError | None:
 def _choose_class(claim: dict[str, Any], view: View) -> None:
     """Give a claim without a class the newest default class. An explicitly empty name means no class."""
     spec = claim["spec"]
-    if "storageClassName" in spec or CLASS_ANNOTATION in claim["metadata"].get("annotations", {}):
+    if "storageClassName" in spec or classes.OLD_CLASS in claim["metadata"].get("annotations", {}):
         return
     if name := newest_name(filter(is_default, view.objects("StorageClass", ""))):
         spec["storageClassName"] = name
@@ -42,7 +41,7 @@ def _check_expansion(request: Request, view: View) -> ApiError | None:
         return None
     if request.old.get("status", {}).get("phase") != "Bound":
         return None  # validation refuses the change, as in Kubernetes
-    name = class_of(request.old)
+    name = classes.class_name(request.old)
     storage_class = view.find("StorageClass", "", name) if name else None
     if storage_class is None or not storage_class.get("allowVolumeExpansion"):
         return request.forbidden(

@@ -16,10 +16,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
-from urllib.parse import urlencode
 
 import msgspec
 
+from control.api.reads.agents import ask_agent
+from control.insight.why.cluster.inspector import ListVolumes
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feeds
 from control.store import rebase
@@ -28,7 +29,7 @@ from control.transport.duplex import Duplex
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman.v1.streams_pb2 import PageStart, StreamFrame
+from steersman.v1.streams_pb2 import StreamFrame
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
 from steersman_common.volumes import local
@@ -200,7 +201,7 @@ class CopySearch:
     async def _listing(self) -> Listing:
         parents = class_directories((await self._client.list("storageclasses")).items)
         nodes = self._feeds.nodes.list()
-        answers = await asyncio.gather(*(self._ask(node, parents) for node in nodes))
+        answers = await asyncio.gather(*(self._disks_of(node, parents) for node in nodes))
         earlier_trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]
         stored = (await self._client.list(VOLUMES)).items
         trash = [from_trash(trashed) for trashed in await self._client.list(TrashedVolume)]
@@ -208,19 +209,13 @@ class CopySearch:
         by_node = {node.name: answer for node, answer in zip(nodes, answers, strict=True)}
         return join(stored, trash, names, by_node, earlier_trash)
 
-    async def _ask(self, node: NodeDocument, parents: Sequence[str]) -> Disks | str:
+    async def _disks_of(self, node: NodeDocument, parents: Sequence[str]) -> Disks | str:
         """Return the volumes on a node's disks, or why they are unknown."""
         if node.lost:
             return LOST
-        page = PageStart(node=node.name, path="volumes", query=urlencode({"parent": parents}, doseq=True))
-        try:
+        with suppress(ApiError, TimeoutError, msgspec.DecodeError):
             async with self._slots, asyncio.timeout(NODE_TIMEOUT_S):
-                duplex, body = await self._open_stream(StreamFrame(page=page)), b""
-                try:
-                    while (frame := await duplex.receive()) is not None and not frame.HasField("exit"):
-                        body += frame.stdout
-                finally:
-                    await duplex.close()
-            return msgspec.json.decode(body, type=Disks)
-        except (ApiError, TimeoutError, msgspec.DecodeError):
-            return "it did not answer"
+                reply = await ask_agent(self._open_stream, node.name, ListVolumes(tuple(parents)))
+            if isinstance(reply, bytes):
+                return msgspec.json.decode(reply, type=Disks)
+        return "it did not answer"

@@ -22,11 +22,11 @@ from steersman.types.storage import (
     StorageClass,
     VolumeAttachment,
 )
+from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # a class of statically provisioned volumes
-OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation: overrides storageClassName
 SHARED_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
 
 

@@ -52,9 +52,16 @@ def mount(source: str, target: str | Path, kind: str = "", flags: int = 0, data:
         raise _errno_error(f"mount {source} on {target}")
 
 
-def mount_tmpfs(path: Path, options: str = "") -> None:
-    """Mount a tmpfs. `options` has the syntax of `mount -o`, such as "size=65536,mode=0700". Raises OSError."""
-    mount("tmpfs", path, "tmpfs", MS_NOSUID | MS_NODEV, options)
+def mount_tmpfs(path: Path, *options: str, flags: int = MS_NOSUID | MS_NODEV, may_swap: bool = True) -> None:
+    """Mount a tmpfs. `options` have the syntax of `mount -o`, such as "size=65536". Raises OSError."""
+    if not may_swap:
+        try:
+            mount("tmpfs", path, "tmpfs", flags, ",".join([*options, "noswap"]))
+            return
+        except OSError as error:
+            if error.errno != errno.EINVAL:  # Linux has had the option since 6.4
+                raise
+    mount("tmpfs", path, "tmpfs", flags, ",".join(options))
 
 
 class _MountAttributes(ctypes.Structure):

@@ -5,7 +5,6 @@ Source: k8s.io/kubernetes/pkg/volume/emptydir, which the kubelet also uses below
 
 from __future__ import annotations
 
-import errno
 import os
 import stat
 from pathlib import Path
@@ -29,7 +28,8 @@ def prepare(path: Path, pod: Pod, volume: Volume, sources: Sources) -> None:
     in_memory = _in_memory(volume, kubelet_rules=sources.kubelet_rules)
     if in_memory and not path.is_mount():
         size = tmpfs_size(pod, volume, sources)
-        mount_tmpfs(path, [f"size={size}"] if size else [], may_swap=not sources.kubelet_rules)
+        options = [f"size={size}"] if size else []
+        kernel.mount_tmpfs(path, *options, flags=0, may_swap=not sources.kubelet_rules)
     # Some programs require that /tmp is sticky. Others, such as sshd, refuse files in a directory that all can write.
     is_open = volume.empty_dir is not None or sources.kubelet_rules
     mode = (0o777 | (stat.S_ISVTX if in_memory else 0)) if is_open else 0o755
@@ -59,15 +59,3 @@ def tmpfs_size(pod: Pod, volume: Volume, sources: Sources) -> int:
         return size_limit
     sizes = (size_limit, enforced_limits(pod).get("memory", 0), quantity.units(sources.allocatable.get("memory", 0)))
     return min(filter(None, sizes), default=0)
-
-
-def mount_tmpfs(path: Path, options: list[str], *, may_swap: bool) -> None:
-    """Mount the tmpfs for a volume's files. Raises OSError."""
-    if not may_swap:
-        try:
-            kernel.mount("tmpfs", path, "tmpfs", data=",".join([*options, "noswap"]))
-            return
-        except OSError as error:
-            if error.errno != errno.EINVAL:  # Linux has had the option since 6.4
-                raise
-    kernel.mount("tmpfs", path, "tmpfs", data=",".join(options))

@@ -287,7 +287,7 @@ class Volumes:
                 directory /= IN_MEMORY
             directory.mkdir(parents=True, exist_ok=True)
             if in_memory and not directory.is_mount():
-                poddirectories.mount_tmpfs(directory, ["mode=0755"], may_swap=False)
+                kernel.mount_tmpfs(directory, "mode=0755", flags=0, may_swap=False)
             copy_out(top, relative, directory / name)
         return directory / name
 

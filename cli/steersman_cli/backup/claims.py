@@ -38,7 +38,7 @@ from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common.notfound import or_none
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import local, trash
+from steersman_common.volumes import classes, local, trash
 from steersman_common.volumes.data import (
     DATA_ID,
     RESTORING,
@@ -345,7 +345,7 @@ class VolumeRestorer:
 
     async def _settings(self, saved: SavedVolume, claim: Document) -> tuple[volumebuilder.Settings, str]:
         """Return the settings of a claim's new volume, and why they are not those of its class, or ""."""
-        name, storage_class, problem = volumebuilder.class_name(claim), None, ""
+        name, storage_class, problem = classes.class_name(claim), None, ""
         try:
             storage_class = await or_none(self.client.get("storageclasses", name)) if name else None
         except ApiError as error:
@@ -372,7 +372,7 @@ class VolumeRestorer:
         if problem:
             warnings.append(
                 f"the claim {claim_key(claim)} gets a volume like the saved one, and not one of its class "
-                f"{volumebuilder.class_name(claim)}: {problem}"
+                f"{classes.class_name(claim)}: {problem}"
             )
         capacity = volumebuilder.restored_capacity(claim, original)
         gains_limit = settings.has_size_limit and not volumebuilder.settings_of_volume(original).has_size_limit

@@ -1,4 +1,4 @@
-"""Reads which copies of which data the backups have, and finds a claim's copy among them.
+"""Reads which copies of which data the backups have.
 
 The tags of restic's snapshots have these facts. Backups of version 0.6.0 and older lack the tags for live copies, so
 they are opened, which takes about a second each.
@@ -17,11 +17,11 @@ from typing import Final, NamedTuple
 import msgspec
 
 from steersman.document import Document
-from steersman_cli.backup import catalog, choice, images
+from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import DAMAGED, Backup, DamagedError, SavedVolume, Summary, tags_of
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import of_kind
-from steersman_common.backups.savedcopies import Holder, Quality, SavedCopy
+from steersman_common.backups.savedcopies import Quality, SavedCopy
 from steersman_common.volumes.data import data_id
 
 READERS: Final = 4  # how many backups are opened at once; each restic needs about 100 MiB
@@ -33,21 +33,6 @@ class Entry(NamedTuple):
 
     summary: Summary
     copies: list[SavedCopy]
-
-
-class Found(NamedTuple):
-    """The copy of a claim that a restore uses.
-
-    Attributes:
-        saved: the volume in `backup`, for a `VolumeRestorer` of that backup.
-        copy: its backup's ID and time, the claim that it was saved as, and whether it `is_consistent`.
-        warnings: what the user must be told, with the commands for the copies that were not chosen.
-    """
-
-    backup: Backup
-    saved: SavedVolume
-    copy: SavedCopy
-    warnings: list[str]
 
 
 @dataclass(frozen=True)
@@ -83,18 +68,6 @@ class History:
             summary = catalog.select([entry.summary for entry in self.entries], backup_id)
             self._opened[backup_id] = catalog.open_listed(self.restic, summary, self.snapshots)
         return self._opened[backup_id]
-
-    def find(self, holder: Holder) -> Found | None:
-        """The copy to restore for a claim and its data ID, or None. Call it on the history of one cluster.
-
-        If there is none, `choice.choose(self.copies, holder).other_data` has the claim's earlier data.
-        """
-        chosen = choice.choose(self.copies, holder)
-        if chosen.copy is None:
-            return None
-        backup = self.open(chosen.copy.backup)
-        warnings = list(choice.warnings(chosen, self.copies, str(holder)))
-        return Found(backup, saved_volume(backup, chosen.copy), chosen.copy, warnings)
 
 
 def saved_volume(backup: Backup, copy: SavedCopy) -> SavedVolume:

@@ -17,7 +17,7 @@ from steersman_cli.migration.inventory import CLAIM, labels_of, name, namespace,
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
 from steersman_common.backups.savedobjects import controller_of, field_values
 from steersman_common.volumes import builder as volumebuilder
-from steersman_common.volumes import local
+from steersman_common.volumes import classes, local
 from steersman_common.volumes.builder import Settings
 from steersman_common.volumes.data import is_provisioned
 from steersman_common.volumes.trash import PERIOD
@@ -139,7 +139,7 @@ def _keep_volume(plan: Plan, claim: Document, volume: Document) -> None:
 
 def _settings(plan: Plan, claim: Document, volume: Document) -> Settings:
     """Return the settings of the PersistentVolume that receives a claim's data in the target cluster."""
-    spec, class_name = volume["spec"], volumebuilder.class_name(claim)
+    spec, class_name = volume["spec"], classes.class_name(claim)
     planned = (document for document in plan.of_kind("StorageClass") if name(document) == class_name)
     storage_class = plan.target.find("StorageClass", class_name) or next(planned, {})
     provisioner = storage_class.get("provisioner", NO_PROVISIONER)

@@ -21,10 +21,10 @@ from steersman import quantity
 from steersman.document import Document, annotations_of
 from steersman.types import Node
 from steersman_common.volumes import local
+from steersman_common.volumes.classes import class_name
 from steersman_common.volumes.listing import HOSTNAME
 from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
 
-OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation that overrides storageClassName
 SINGLE_NODE_MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 HEADROOM: Final = 1.25  # a volume for existing data is at least this much larger than the data
 CLONE_ADVICE: Final = (
@@ -73,11 +73,6 @@ class Settings:
     @property
     def has_size_limit(self) -> bool:
         return not self.is_shared and self.size != local.WATCHED
-
-
-def class_name(document: Mapping[str, Any]) -> str:
-    """Return the name of a claim's or a volume's class, or ""."""
-    return annotations_of(document).get(OLD_CLASS, document["spec"].get("storageClassName") or "")
 
 
 def settings_of_class(storage_class: Mapping[str, Any]) -> Settings:

@@ -72,15 +72,20 @@ class AgentLink:
             return self._silent[node]
         try:
             async with asyncio.timeout_at(min(self._deadline, self._loop.time() + QUESTION_TIMEOUT_S)):
-                duplex = await self._open_stream(_first_frame(node, question))
-                try:
-                    return await _reply(duplex, node)
-                finally:
-                    await duplex.close()
+                return await ask_agent(self._open_stream, node, question)
         except TimeoutError:
             return self._silent.setdefault(node, Unchecked(f"node {node} did not answer in time", is_timeout=True))
         except ApiError as error:
             return Unchecked(f"node {node} cannot be asked: {error.message}")
+
+
+async def ask_agent(open_stream: OpenStream, node: str, question: Question) -> bytes | Unchecked:
+    """Return an agent's reply, or why there is none. It has no time limit. Raises ApiError."""
+    duplex = await open_stream(_first_frame(node, question))
+    try:
+        return await _reply(duplex, node)
+    finally:
+        await duplex.close()
 
 
 def _first_frame(node: str, question: Question) -> StreamFrame:

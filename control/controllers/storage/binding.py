@@ -19,7 +19,7 @@ from control.controllers.framework.ownerreferences import add_finalizer, remove_
 from control.controllers.storage.claimstatus import initial_conditions, sync_status
 from control.controllers.storage.provisioning import awaits_shared_storage, claim_reference, is_copied, provision
 from control.controllers.storage.volumeview import View
-from control.scheduler.volumes import OLD_CLASS, class_of, incompatible, other_class, requested_size, size, unfit
+from control.scheduler.volumes import class_of, incompatible, other_class, requested_size, size, unfit
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
@@ -34,6 +34,7 @@ from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common.pods.nodeselector import selects
 from steersman_common.volumes import builder as volumebuilder
+from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import (
     PROVISIONED_BY,
     SELECTED_NODE,

@@ -18,12 +18,13 @@ from control.registry.kinds.claims import default_claim_spec, modes_text, valida
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.placement import validate_node_selector
 from control.registry.kinds.pods.volumes import validate_source
-from control.registry.kinds.pods.warnings import CLASS_ANNOTATION, of_claim, of_volume
+from control.registry.kinds.pods.warnings import of_claim, of_volume
 from control.registry.kinds.storage import protect
 from control.registry.resources import Column, Resource
 from control.registry.tables import UNSET, created
 from steersman import quantity
 from steersman.document import Document
+from steersman_common.volumes import classes
 
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
@@ -76,12 +77,6 @@ _REQUIRED_SOURCE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "rbd": ("monitors", "image"),
     "vsphereVolume": ("volumePath",),
 }
-
-
-def class_of(document: Mapping[str, Any]) -> str:
-    """Return the storage class name of a volume or claim, or "" if it has none."""
-    annotations = document["metadata"].get("annotations", {})
-    return str(annotations.get(CLASS_ANNOTATION) or document.get("spec", {}).get("storageClassName", ""))
 
 
 def _phase(document: Mapping[str, Any]) -> str:
@@ -201,7 +196,7 @@ def _volume_row(document: Document, now: dt.datetime) -> list[Any]:
         spec["persistentVolumeReclaimPolicy"],
         _phase(document),
         f"{claim.get('namespace', '')}/{claim.get('name', '')}" if claim else "",
-        class_of(document),
+        classes.class_name(document),
         spec.get("volumeAttributesClassName") or UNSET,
         status.get("reason", ""),
         created(document, now),
@@ -303,12 +298,12 @@ def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> N
 
 def _validate_class_change(new: Document, old: Document, errors: ErrorList) -> bool:
     """Check the legacy class annotation. Return whether the update validly gives a claim its first storageClassName."""
-    annotated, old_annotated = (claim["metadata"].get("annotations", {}).get(CLASS_ANNOTATION) for claim in (new, old))
+    annotated, old_annotated = (claim["metadata"].get("annotations", {}).get(classes.OLD_CLASS) for claim in (new, old))
     name = new["spec"].get("storageClassName")
     sets_name = name is not None and "storageClassName" not in old["spec"] and old_annotated in (None, name)
     if not (sets_name and annotated is None):  # the field may replace the annotation
         with errors.stricter():
-            errors.immutable(f"metadata.annotations.{CLASS_ANNOTATION}", annotated or "", old_annotated or "")
+            errors.immutable(f"metadata.annotations.{classes.OLD_CLASS}", annotated or "", old_annotated or "")
     return sets_name
 
 
@@ -335,7 +330,7 @@ def _claim_row(document: Document, now: dt.datetime) -> list[Any]:
         spec.get("volumeName", ""),
         status.get("capacity", {}).get("storage", "0") if bound else "",
         modes_text(status.get("accessModes", ())) if bound else "",
-        class_of(document),
+        classes.class_name(document),
         spec.get("volumeAttributesClassName") or UNSET,
         created(document, now),
         spec.get("volumeMode", UNSET),

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from steersman_cli.backup import catalog, erasure, listing, pruning
+from steersman_cli.backup.choice import choose
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.history import History
 from steersman_cli.backup.restic import BackupError, Restic
@@ -50,7 +51,7 @@ def test_a_live_copy_is_listed_and_counts_but_never_displaces_the_consistent_one
     assert [listing.as_row(entry)[3] for entry in history.entries] == ["Complete", "Live"]
     data = listing.as_data(history.entries[1])
     assert (data["status"], data["consistent"], data["liveCopies"][0]["claim"]) == ("Complete", False, "shop/data")
-    assert history.find(Holder("shop/data", "data")).backup.manifest.id == good
+    assert choose(history.copies, Holder("shop/data", "data")).copy.backup == good
 
 
 async def test_a_restore_uses_a_live_copy_only_if_its_backup_is_named(restic: Restic) -> None:

@@ -18,6 +18,7 @@ from control.registry.kinds.pods.profiles import SECCOMP_OF_CONTAINER, SECCOMP_O
 from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 from steersman.document import Document
+from steersman_common.volumes.classes import OLD_CLASS
 
 Part = Mapping[str, Any]
 
@@ -47,9 +48,8 @@ VOLUMES: Final = {
     "cephfs": "deprecated in v1.28, non-functional in v1.31+",
     "rbd": "deprecated in v1.28, non-functional in v1.31+",
 }
-CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"  # replaced by storageClassName in Kubernetes 1.6
 STORAGE_ANNOTATIONS: Final = {
-    CLASS_ANNOTATION: 'deprecated since v1.8; use "storageClassName" attribute instead',
+    OLD_CLASS: 'deprecated since v1.8; use "storageClassName" attribute instead',
     "volume.beta.kubernetes.io/mount-options": 'deprecated since v1.31; use "mountOptions" attribute instead',
 }
 NO_SECCOMP: Final = 'non-functional in v1.27+; use the "seccompProfile" field instead'
@@ -90,7 +90,7 @@ def of_template(*template_path: str, named: bool = True) -> Callable[[Document, 
 def of_claim(document: Document, _old: Document | None) -> list[str]:
     """Return the warnings for a PersistentVolumeClaim."""
     return [
-        *_storage_annotations(document, CLASS_ANNOTATION),
+        *_storage_annotations(document, OLD_CLASS),
         *empty_volume_mode(document["spec"], "spec"),
         *fractional_bytes(document.get("spec", {}).get("resources", {}), "spec.resources"),
     ]

@@ -9,7 +9,7 @@ import pytest
 from steersman._mergepatch import merge_patch
 from steersman.document import Document
 from steersman.types import Node
-from steersman_common.volumes import builder, local
+from steersman_common.volumes import builder, classes, local
 from steersman_common.volumes.trash import CLASS_PERIOD, PERIOD
 
 NODE = Node.from_dict({"metadata": {"name": "n1"}})
@@ -91,7 +91,7 @@ def test_a_backup_can_be_restored_although_its_class_is_gone_or_replaced(definit
 )
 def test_another_class_that_cannot_provide_the_volume_is_refused(owner: Document, problem: str) -> None:
     with pytest.raises(builder.UnsuitableClassError, match=problem):
-        built(owner, (CLASSES | FOREIGN)[builder.class_name(owner)], provisioned("local"))
+        built(owner, (CLASSES | FOREIGN)[classes.class_name(owner)], provisioned("local"))
 
 
 def test_a_move_changes_only_the_node() -> None:

@@ -12,11 +12,12 @@ import pytest
 from control.controllers.storage.binding import BOUND_BY, CLAIM_FINALIZER, COMPLETED
 from control.controllers.storage.persistentvolumes import PersistentVolumeController, reconcile
 from control.controllers.storage.volumeview import View
-from control.scheduler.volumes import OLD_CLASS, unfit
+from control.scheduler.volumes import unfit
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.volumes import local
+from steersman_common.volumes.classes import OLD_CLASS
 from steersman_common.volumes.local import COPY_OF, PROTECTION, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
