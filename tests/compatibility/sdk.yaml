@@ -465,7 +465,6 @@ steersman.images.archives.PIECE: value
 steersman.images.archives.Reference: steersman_common.images.reference.Reference
 steersman.images.archives.opened: '(source, check_room=...)'
 steersman.images.archives.total: (blobs)
-steersman.images.archives.unlimited: steersman_common.images.expansion.unlimited
 steersman.images.archives.unpacked: steersman_common.images.packing.unpacked
 steersman.images.buildah: module
 steersman.images.buildah.BUILD: value
@@ -484,7 +483,6 @@ steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
 steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman_common.images.reference.Reference
-steersman.images.buildah.ScratchRoom: steersman_cli.images.room.ScratchRoom
 steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
 steersman.images.buildah.ensure: (say)
 steersman.images.buildah.renamed: steersman.deprecation.renamed
@@ -507,7 +505,6 @@ steersman.images.cluster_registry.ClusterRegistry.stored_name: (image)
 steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
 steersman.images.cluster_registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.cluster_registry.MANIFESTS: value
-steersman.images.cluster_registry.Node: steersman.types.core.Node
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
 steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
@@ -515,9 +512,6 @@ steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
-steersman.images.packing.decompressing: (stream)
-steersman.images.packing.unpacked: '(file, allowed=0)'
-steersman.images.packing.NoRoomError: steersman_common.volumes.room.NoRoomError
 steersman.images.packing.decompressing: (stream)
 steersman.images.packing.unpacked: '(file, allowed=0, check_room=...)'
 steersman.images.reference: module
@@ -547,7 +541,6 @@ steersman.images.registry.ConfigError: steersman.config.ConfigError
 steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
 steersman.images.registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.registry.MANIFESTS: value
-steersman.images.registry.Node: steersman.types.core.Node
 steersman.images.registry.READ_TIMEOUT_S: value
 steersman.images.registry.Reference: steersman_common.images.reference.Reference
 steersman.images.registry.Registry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''')'

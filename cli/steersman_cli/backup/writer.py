@@ -3,7 +3,7 @@
 Dependents are created before their owners, so that an operator finds its Secrets instead of generating new ones. Owner
 references can therefore only be added in a second pass. Between the passes, an object's fields belong to
 `RESTORE_MANAGER`. That is how a repeated restore tells its own unfinished objects from those that it must not change.
-An object that starts without fields has no manager, so it has the annotation `RESTORING` until the second pass.
+An object that starts without fields has no manager, so it has the annotation `UNFINISHED` until the second pass.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from steersman_common.backups.savedobjects import RESTORE_MANAGER
 from steersman_common.notfound import ignoring, or_none
 
 ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
-RESTORING: Final = "steersman.io/restoring"
+UNFINISHED: Final = "steersman.io/unfinished"
 NO_STATUS: Final = (
     "has no status in the copy, because a status can name resources of the original. Its operator may not know which "
     "replica has the newest data: check the copy's data before you rely on it"
@@ -215,7 +215,7 @@ class ObjectWriter:
             current = await self._set_metadata(current, ownerReferences=references)
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
         entries = [entry for entry in entries if entry.get("manager") != RESTORE_MANAGER]
-        marker = {"annotations": {RESTORING: None}} if RESTORING in annotations_of(current) else {}
+        marker = {"annotations": {UNFINISHED: None}} if UNFINISHED in annotations_of(current) else {}
         await self._set_metadata(current, managedFields=entries or [{}], **marker)
         self._unfinished_uids.discard(current["metadata"]["uid"])
 
@@ -223,7 +223,7 @@ class ObjectWriter:
         return (
             current["metadata"]["uid"] in self._unfinished_uids
             or RESTORE_MANAGER in _managers(current)
-            or RESTORING in annotations_of(current)
+            or UNFINISHED in annotations_of(current)
         )
 
     async def _set_metadata(self, current: Document, **fields: Any) -> Document:
@@ -250,7 +250,7 @@ def _type(document: Document) -> str:
 
 
 def _marked(document: Document) -> Document:
-    annotations = {**annotations_of(document), RESTORING: "true"}
+    annotations = {**annotations_of(document), UNFINISHED: "true"}
     return document | {"metadata": {**document["metadata"], "annotations": annotations}}
 
 

@@ -22,7 +22,6 @@ from typing import IO, Any, Final
 
 from steersman_common.images import expansion, reference
 from steersman_common.images import manifests as image_manifests
-from steersman_common.images.expansion import CheckRoom, unlimited
 from steersman_common.images.packing import unpacked
 from steersman_common.images.reference import Reference
 from steersman_common.process import scratch
@@ -222,7 +221,7 @@ def _descriptor(media_type: str, blob: Blob) -> dict[str, Any]:
 
 
 @contextmanager
-def opened(source: Path | IO[bytes], check_room: CheckRoom = unlimited) -> Iterator[Archive]:
+def opened(source: Path | IO[bytes], check_room: expansion.CheckRoom = expansion.unlimited) -> Iterator[Archive]:
     """Open an archive file, an OCI layout directory or an archive stream. Raises ArchiveError, OSError."""
     if isinstance(source, Path) and source.is_dir():
         yield Archive(source)

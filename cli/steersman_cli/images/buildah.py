@@ -24,8 +24,8 @@ from steersman.deprecation import renamed
 from steersman.kubeconfig import server_of
 from steersman_cli import https
 from steersman_cli.images import bases as image_bases
+from steersman_cli.images import room
 from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.images.room import ScratchRoom
 from steersman_cli.machine import debian
 from steersman_common.images import manifests, reference
 from steersman_common.images.reference import Reference
@@ -88,7 +88,7 @@ class Buildah:
         self._server = server
         self._certificates = certificates
         self._registries = registries
-        self._room = ScratchRoom.of(cluster)
+        self._room = room.ScratchRoom.of(cluster)
 
     def build(
         self,
@@ -213,8 +213,8 @@ class Buildah:
         if environment.get("HTTPS_PROXY") or environment.get("https_proxy"):  # the cluster is never behind the proxy
             excluded = environment.get("NO_PROXY") or environment.get("no_proxy")
             environment["NO_PROXY"] = environment["no_proxy"] = ",".join(filter(None, (excluded, self._server)))
-        room = self._room if words[0] in _WRITING else ScratchRoom()
-        if code := room.run(command, environment, stdout):
+        scratch_room = self._room if words[0] in _WRITING else room.ScratchRoom()
+        if code := scratch_room.run(command, environment, stdout):
             raise BuildError(f"{self._program} {words[0]} failed with exit code {code}: see above{_rootless_advice()}")
 
 

@@ -19,11 +19,11 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from steersman import types
 from steersman.config import ClusterConfig
 from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
-from steersman.types import Node
 from steersman_cli import https
 from steersman_cli.images import retries
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
@@ -130,11 +130,11 @@ class ClusterRegistry:
 
     # --- reading ---
 
-    def nodes(self) -> list[Node]:
+    def nodes(self) -> list[types.Node]:
         """List the cluster's nodes, which report how much of their disks must stay free."""
         headers = {"Accept": "application/json"}
         with _as_api_error(), self._api.request("GET", "", "api/v1/nodes", headers) as response:
-            return [Node.from_dict(node) for node in json.loads(response.read(_MAX_LIST_BYTES))["items"]]
+            return [types.Node.from_dict(node) for node in json.loads(response.read(_MAX_LIST_BYTES))["items"]]
 
     def list(self) -> list[StoredImage]:
         """List the images that the user can see, by the names to use with this client.

@@ -17,7 +17,7 @@ import zstandard
 
 from steersman_common.images import expansion
 from steersman_common.process import scratch
-from steersman_common.volumes.room import NoRoomError
+from steersman_common.volumes import room
 
 _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
     b"\x1f\x8b": gzip.open,
@@ -48,7 +48,7 @@ def unpacked(
         try:
             with opener(file) as stream:
                 expansion.copy_expanded(stream, plain, size, allowed, check_room)
-        except NoRoomError:
+        except room.NoRoomError:
             raise
         except (OSError, *_ERRORS) as error:
             raise _corrupt(error) from None
