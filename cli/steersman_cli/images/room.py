@@ -65,5 +65,9 @@ class ScratchRoom:
                     with suppress(subprocess.TimeoutExpired):
                         return process.wait(CHECK_S)
                     self.check()
+            except NoRoomError as error:
+                raise NoRoomError(
+                    f"{error}. {command[0]} was stopped, and may have left files in {self._directory}"
+                ) from None
             finally:
                 process.terminate()
