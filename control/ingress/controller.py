@@ -201,7 +201,7 @@ class IngressController:
             self._refusals = refusals
             statuses = self._translate_gateways(addresses, translated).statuses
         # Build the route tables and ports from the granted claims, and remove forbidden backends.
-        tables, ports = assembly.join(
+        tables, ports = assembly.combine(
             [ingress for _, ingress in translated], gateways, ownership, settings.default_certificate
         )
         backends = traefik.Backends(self._lookup)
@@ -217,7 +217,7 @@ class IngressController:
             )
             tables, ports = self._issuer.add_routes(tables, ports)
         ports = assembly.with_client_settings(ports, settings.clients)
-        self._publish(tables, ports, assembly.hosts(tables, ownership, reserved, gateways.isolated))
+        self._publish(tables, ports, assembly.routes_by_host(tables, ownership, reserved, gateways.listener_domains))
         self._certificate_metrics.update(ports)
         # Record events, save the decisions for the next leader, and write the Services and statuses.
         backend_warnings = (reports.Report(obj, reports.UNSUPPORTED, problem) for obj, problem in backends.problems)

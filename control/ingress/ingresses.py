@@ -100,7 +100,7 @@ class TranslatedIngress:
 
     Attributes:
         certificates: each domain with its Secrets ("namespace/name"). Without any, it gets the default certificate.
-        passed: the TLS passthrough domains and their backends.
+        passthroughs: the TLS passthrough domains and their backends.
         problems: a message for each part that is not served.
         claims: the claims for its routes, certificates and passthrough domains.
         regex_hosts: the hosts on which it has regular expressions.
@@ -110,7 +110,7 @@ class TranslatedIngress:
 
     routes: tuple[IngressRoute, ...]
     certificates: Certificates
-    passed: tuple[tuple[str, Backend], ...]
+    passthroughs: tuple[tuple[str, Backend], ...]
     canary: Canary | None
     problems: tuple[str, ...]
     claims: tuple[Claim, ...] = ()
@@ -134,22 +134,22 @@ def translate(
     routes = tuple(builder.routes(regex_hosts))
     hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
     certificates = _certificates(ingress, hosts, builder.problems)
-    passed: tuple[tuple[str, Backend], ...] = ()
+    passthroughs: tuple[tuple[str, Backend], ...] = ()
     if settings.ssl_passthrough:
         first_backends = {route.rule.domain: route.rule.route.backends for route in reversed(routes)}
-        passed = tuple(
+        passthroughs = tuple(
             (domain, backends[0]) for domain, backends in first_backends.items() if domain != ALL and backends
         )
     source = Source(ingress)
     claims = (
         *(route.rule.claim for route in routes if route.rule.claim is not None),
         *(Claim(source, CERTIFICATE, (HTTPS,), entry[0], entry) for entry in certificates),
-        *(Claim(source, PASSTHROUGH, (HTTPS,), entry[0], entry) for entry in passed),
+        *(Claim(source, PASSTHROUGH, (HTTPS,), entry[0], entry) for entry in passthroughs),
     )
     problems = tuple(dict.fromkeys(builder.problems))
     own_regex_hosts, plain = builder.regex_hosts, frozenset(hosts) - builder.regex_hosts
     return TranslatedIngress(
-        routes, certificates, passed, settings.canary, problems, claims, own_regex_hosts, plain, router.findings
+        routes, certificates, passthroughs, settings.canary, problems, claims, own_regex_hosts, plain, router.findings
     )
 
 
@@ -353,13 +353,13 @@ def join(
     if not translations:
         return {}, ()
     certificates: dict[str, tuple[str, ...]] = {}
-    passed: dict[str, Backend] = {}
+    passthroughs: dict[str, Backend] = {}
     for translation in translations:
         for domain, secrets in translation.certificates:
             certificates.setdefault(domain, secrets)
-        for domain, backend in translation.passed:
-            passed.setdefault(domain, backend)
-    secure = certificates.keys() | passed.keys()
+        for domain, backend in translation.passthroughs:
+            passthroughs.setdefault(domain, backend)
+    secure = certificates.keys() | passthroughs.keys()
     routes = _with_canaries(translations)
     plain = [
         rule
@@ -374,7 +374,7 @@ def join(
         }
     ports = (
         Port(number=HTTP_PORT, chains=(Chain(name=PLAIN, table=HTTP),)),
-        Port(number=HTTPS_PORT, chains=tuple(_chains(certificates, passed))),
+        Port(number=HTTPS_PORT, chains=tuple(_chains(certificates, passthroughs))),
     )
     return tables, ports
 
@@ -386,12 +386,12 @@ def _is_upgraded(route: IngressRoute, secure: Collection[str]) -> bool:
     return domain in secure or f"*.{domain.partition('.')[2]}" in secure
 
 
-def _chains(certificates: Mapping[str, tuple[str, ...]], passed: Mapping[str, Backend]) -> Iterator[Chain]:
+def _chains(certificates: Mapping[str, tuple[str, ...]], passthroughs: Mapping[str, Backend]) -> Iterator[Chain]:
     """Yield one filter chain per server name, so that adding or removing a name does not close other connections."""
     for domain, secrets in certificates.items():
-        if domain not in passed and domain != ALL:
+        if domain not in passthroughs and domain != ALL:
             yield Chain(name=domain, server_names=(domain,), tls=True, certificates=secrets, table=HTTPS)
-    for domain, backend in passed.items():
+    for domain, backend in passthroughs.items():
         yield Chain(name=domain, server_names=(domain,), backends=(backend,))
     yield Chain(name=UNNAMED, tls=True, certificates=certificates.get(ALL, ()), table=HTTPS)
 

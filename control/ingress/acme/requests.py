@@ -117,7 +117,7 @@ def _opts_out(obj: KubeObject) -> bool:
 
 def _of_ingresses(ingresses: Translated) -> Iterator[_Use]:
     for ingress, translated in ingresses:
-        passed_through = {host for host, _ in translated.passed}
+        passed_through = {host for host, _ in translated.passthroughs}
         for host, secrets in translated.certificates:
             if secrets and host not in passed_through:
                 yield _Use(Source(ingress), secrets[0], host, _opts_out(ingress))

@@ -91,7 +91,7 @@ class Outcome:
         gateways: all Gateways whose class exists, including other controllers'. A Gateway keeps its Service while its
             class is missing.
         own: the Gateways that get a Service for an address of their own, by key.
-        isolated: the listeners of those Gateways, by table.
+        listener_domains: the domains of those Gateways' listeners, by route table.
         sharing: the Gateways that share routes with others without having opted in, each with a message.
         listeners: all listeners, including those that do not serve.
         managed: the objects that this controller acts on.
@@ -104,7 +104,7 @@ class Outcome:
     assignment: Assignment = field(default_factory=Assignment)
     gateways: Sequence[Gateway] = ()
     own: dict[str, OwnAddress] = field(default_factory=dict)
-    isolated: dict[str, ListenerDomains] = field(default_factory=dict)
+    listener_domains: dict[str, ListenerDomains] = field(default_factory=dict)
     sharing: list[tuple[Gateway, str]] = field(default_factory=list)
     listeners: list[ListenerState] = field(default_factory=list)
     managed: list[GatewayObject] = field(default_factory=list)
@@ -138,7 +138,7 @@ class Translator:
         outcome.assignment = portassignment.assign(
             listeners, inputs.claims, inputs.port_users, inputs.addressing.proxy_ports
         )
-        outcome.isolated = isolation.by_table(listeners)
+        outcome.listener_domains = isolation.by_table(listeners)
         outcome.own = {
             entry.gateway.key: entry.own
             for entry in listeners
@@ -249,7 +249,7 @@ def _add_rules(
         for entry, domains in attachment.listeners
         if entry.serves
         for domain in domains
-        if entry.own is None or outcome.isolated[entry.route_table].listener_of(domain) == entry.domain
+        if entry.own is None or outcome.listener_domains[entry.route_table].listener_of(domain) == entry.domain
     }
     for (table, domain), entry in listener_by_host.items():
         source = Source(route, entry.source.gateways)

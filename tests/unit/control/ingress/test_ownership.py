@@ -60,8 +60,8 @@ class Shared:
         claims = [*(claim for obj in translated for claim in obj.claims), *outcome.claims]
         self.ownership = Ownership(claims, self.reserved, self.seniority, exclusive=self.exclusive)
         self.seniority, self.port_users = self.ownership.seniority, outcome.assignment.users
-        tables, self.ports = assembly.join(translated, outcome, self.ownership)
-        self.hosts = assembly.hosts(tables, self.ownership, self.reserved, outcome.isolated)
+        tables, self.ports = assembly.combine(translated, outcome, self.ownership)
+        self.hosts = assembly.routes_by_host(tables, self.ownership, self.reserved, outcome.listener_domains)
         inputs = dataclasses.replace(inputs, refusals=reports.refusals(claims, self.ownership), claims={})
         self.cluster.outcome = Translator().translate(inputs, "")
 

@@ -96,8 +96,8 @@ class Translated:
         self.ports = {(port.protocol, port.number): port for port in merged(self.outcome.ports)}
         self.tables: dict[str, dict[str, tuple[Route, ...]]] = {}
         ownership = Ownership(self.outcome.claims, {}, None)
-        tables, _ = assembly.join([], self.outcome, ownership)
-        self.hosts = assembly.hosts(tables, ownership, (), self.outcome.isolated)
+        tables, _ = assembly.combine([], self.outcome, ownership)
+        self.hosts = assembly.routes_by_host(tables, ownership, (), self.outcome.listener_domains)
         for key, routes in self.hosts.items():
             table, _, domain = key.partition("/")
             self.tables.setdefault(table, {})[domain] = routes

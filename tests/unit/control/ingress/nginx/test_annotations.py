@@ -1,42 +1,81 @@
+"""What each annotation of ingress-nginx does to a request. Keyword arguments name annotations, with _ for -."""
+
 from __future__ import annotations
 
 import pytest
 
-from steersman.types.proxy import HashBy, RateLimit, Rewrite
+from steersman.types.proxy import HashBy, RateLimit, Rewrite, Route
 from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
-
-def route(path="/", url="http://a.example/", host="a.example", **annotations):
-    """What becomes of a request with these annotations, and the problems that are reported."""
-    proxies = Proxies(ingress(rule(path, "ImplementationSpecific", host=host), **annotations))
-    return proxies.ask(url), proxies.translated[0].problems
+URL = "http://a.example/"
+PATH_WITH_GROUPS = "/something(/|$)(.*)"
 
 
-def test_rewrite_target_with_groups():
-    found, _ = route("/something(/|$)(.*)", "http://a.example/something/new", rewrite_target="/$2")
-    assert found.rewrite == Rewrite(path=r"/\2", pattern=r"^(?i)(?:/something(/|$)(.*)).*$")
-    assert route("/something(/|$)(.*)", "http://a.example/somethingelse", rewrite_target="/$2")[0] is None
+def proxies_for(path: str = "/", host: str = "a.example", **annotations: str) -> Proxies:
+    """Return the proxies of one Ingress, which routes a path to the Service `web`."""
+    return Proxies(ingress(rule(path, "ImplementationSpecific", host=host), **annotations))
 
 
-def test_the_minimal_ingress_of_the_text_books():
-    found, problems = route("/testpath", "http://any.example/testpath", host="", rewrite_target="/")
-    assert (service_of(found), found.rewrite.path, problems) == ("web", "/", ())
+def route_with(**annotations: str) -> Route:
+    """Return the route of a request for `URL`."""
+    return proxies_for(**annotations).ask(URL)
 
 
-def test_an_expression_that_cannot_be_read_is_reported_and_harms_no_other():
-    spec = rule("/a(?<=b)", host="a.example") + rule("/ok", host="a.example").replace("rules:\n", "")
-    proxies = Proxies(ingress(spec, use_regex="true"))
+def problems_with(**annotations: str) -> tuple[str, ...]:
+    """Return the problems that are reported as events of the Ingress."""
+    return proxies_for(**annotations).translated[0].problems
+
+
+# --- rewrites and redirects ---
+
+
+def test_rewrite_target_uses_the_groups_of_the_path():
+    route = proxies_for(PATH_WITH_GROUPS, rewrite_target="/$2").ask("http://a.example/something/new")
+    assert route.rewrite == Rewrite(path=r"/\2", pattern=r"^(?i)(?:/something(/|$)(.*)).*$")
+
+
+def test_rewrite_target_makes_the_path_a_regular_expression():
+    assert proxies_for(PATH_WITH_GROUPS, rewrite_target="/$2").ask("http://a.example/somethingelse") is None
+
+
+def test_the_minimal_ingress_of_the_kubernetes_documentation_works():
+    proxies = proxies_for("/testpath", host="", rewrite_target="/")
+    route = proxies.ask("http://any.example/testpath")
+    assert service_of(route) == "web"
+    assert route.rewrite.path == "/"
+    assert proxies.translated[0].problems == ()
+
+
+def test_an_invalid_regular_expression_is_reported_and_other_paths_are_served():
+    invalid_rule = rule("/a(?<=b)", host="a.example")
+    valid_rule = rule("/ok", host="a.example").removeprefix("rules:\n")
+    proxies = Proxies(ingress(invalid_rule + valid_rule, use_regex="true"))
     assert service_of(proxies.ask("http://a.example/ok")) == "web"
     assert "'/a(?<=b)' is ignored" in proxies.translated[0].problems[0]
 
 
-def test_redirects():
-    assert route(force_ssl_redirect="true")[0].redirect.scheme == "https"
-    assert route(permanent_redirect="https://new.example/here?x=1")[0].redirect.path == "/here?x=1"
-    assert route(temporal_redirect="/maintenance")[0].redirect.code == 302
-    assert route(app_root="/app")[0].redirect.path == "/app"
-    other, _ = route(from_to_www_redirect="true", url="http://www.a.example/x")
-    assert (other.redirect.host, other.redirect.code) == ("a.example", 308)
+def test_force_ssl_redirect_redirects_to_https():
+    assert route_with(force_ssl_redirect="true").redirect.scheme == "https"
+
+
+def test_permanent_redirect_keeps_the_query_of_its_url():
+    assert route_with(permanent_redirect="https://new.example/here?x=1").redirect.path == "/here?x=1"
+
+
+def test_temporal_redirect_returns_302():
+    assert route_with(temporal_redirect="/maintenance").redirect.code == 302
+
+
+def test_app_root_redirects_the_root_path():
+    assert route_with(app_root="/app").redirect.path == "/app"
+
+
+def test_from_to_www_redirect_redirects_the_other_host_name():
+    redirect = proxies_for(from_to_www_redirect="true").ask("http://www.a.example/x").redirect
+    assert (redirect.host, redirect.code) == ("a.example", 308)
+
+
+# --- backends ---
 
 
 def test_ssl_passthrough_leaves_tls_to_the_backend():
@@ -47,69 +86,124 @@ def test_ssl_passthrough_leaves_tls_to_the_backend():
 
 
 @pytest.mark.parametrize(
-    ("protocol", "spoken", "secure"),
-    [("HTTP", "", False), ("HTTPS", "", True), ("GRPC", "http2", False), ("GRPCS", "http2", True)],
+    ("annotation", "protocol", "uses_tls"),
+    [
+        ("HTTP", "", False),
+        ("HTTPS", "", True),
+        ("GRPC", "http2", False),
+        ("GRPCS", "http2", True),
+    ],
 )
-def test_backend_protocol(protocol, spoken, secure):
-    backend = route(backend_protocol=protocol)[0].backends[0]
-    assert (backend.protocol, backend.tls is not None) == (spoken, secure)
+def test_backend_protocol_selects_http2_and_tls(annotation, protocol, uses_tls):
+    (backend,) = route_with(backend_protocol=annotation).backends
+    assert backend.protocol == protocol
+    assert (backend.tls is not None) == uses_tls
 
 
-def test_external_authentication():
-    found, _ = route(
-        auth_url="http://auth.security.svc.cluster.local/check?a=1",
+def test_cookie_affinity_makes_sessions_sticky():
+    route = route_with(affinity="cookie", session_cookie_name="where", session_cookie_max_age="60")
+    assert route.hash_by == (HashBy(kind="cookie", name="where", ttl=60.0, path="/"),)
+    assert route.backends[0].sticky
+
+
+def test_upstream_hash_by_hashes_headers_and_query_parameters():
+    route = route_with(upstream_hash_by="$http_x_user$arg_id")
+    assert route.hash_by == (HashBy(kind="header", name="x-user"), HashBy(kind="query", name="id"))
+
+
+# --- limits ---
+
+
+def test_proxy_body_size_limits_the_request():
+    assert route_with(proxy_body_size="8m").max_body == 8 << 20
+
+
+def test_timeouts_are_seconds_with_or_without_a_unit():
+    route = route_with(proxy_read_timeout="3600", proxy_connect_timeout="2s")
+    assert route.idle_timeout == 3600.0
+    assert route.backends[0].connect_timeout == 2.0
+
+
+def test_limit_rps_allows_a_burst():
+    assert route_with(limit_rps="5").limits == (RateLimit(requests=5, burst=21),)
+
+
+def test_limit_connections_limits_the_route():
+    assert route_with(limit_connections="3").max_connections == 3
+
+
+# --- canaries ---
+
+
+def proxies_with_canary(**annotations: str) -> Proxies:
+    """Return the proxies of an Ingress for the Service `web`, and of its canary for the Service `canary`."""
+    primary = ingress(rule("/", host="a.example"), "primary")
+    canary = ingress(rule("/", service="canary", host="a.example"), "canary", canary="true", **annotations)
+    return Proxies(primary, canary)
+
+
+def weights(route: Route) -> dict[str, int]:
+    return {backend.service: backend.weight for backend in route.backends}
+
+
+def test_canary_weight_splits_the_requests():
+    route = proxies_with_canary(canary_weight="30").ask(URL)
+    assert weights(route) == {"default/web": 70, "default/canary": 30}
+
+
+def test_canary_by_header_overrides_the_weight():
+    proxies = proxies_with_canary(canary_by_header="x-canary", canary_weight="30")
+    assert weights(proxies.ask(URL, x_canary="always")).keys() == {"default/canary"}
+    assert weights(proxies.ask(URL, x_canary="never")).keys() == {"default/web"}
+    assert weights(proxies.ask(URL)).keys() == {"default/web", "default/canary"}
+
+
+@pytest.mark.parametrize(("user", "service"), [("ann", "canary"), ("bob", "web")])
+def test_canary_by_header_value_selects_only_that_value(user, service):
+    proxies = proxies_with_canary(canary_by_header="x-user", canary_by_header_value="ann")
+    assert service_of(proxies.ask(URL, x_user=user)) == service
+
+
+def test_canary_by_cookie_finds_its_cookie_among_others():
+    proxies = proxies_with_canary(canary_by_cookie="try")
+    assert service_of(proxies.ask(URL, cookie="a=b; try=always")) == "canary"
+
+
+# --- access control ---
+
+
+def test_auth_url_asks_a_service_of_the_cluster():
+    auth = route_with(auth_url="http://auth.security.svc.cluster.local/check?a=1").external_auth
+    assert (auth.backend.service, auth.backend.port) == ("security/auth", "80")
+    assert auth.path == "/check?a=1"
+
+
+def test_auth_url_on_the_requests_own_host_asks_the_proxy():
+    assert route_with(auth_url="https://$host/oauth2/auth").external_auth.backend.address == "127.0.0.1:443"
+
+
+def test_external_authentication_has_a_sign_in_page_and_forwards_headers():
+    route = route_with(
+        auth_url="http://auth.security.svc.cluster.local/check",
         auth_signin="https://$host/start",
         auth_response_headers="X-User, X-Groups",
     )
-    auth = found.external_auth
-    assert (auth.backend.service, auth.backend.port, auth.path) == ("security/auth", "80", "/check?a=1")
-    assert (auth.signin, auth.forward) == ("https://$host/start", ("X-User", "X-Groups"))
-    assert route(auth_url="https://$host/oauth2/auth")[0].external_auth.backend.address == "127.0.0.1:443"
+    assert route.external_auth.signin == "https://$host/start"
+    assert route.external_auth.forward == ("X-User", "X-Groups")
 
 
-def test_sticky_sessions_and_hashes():
-    found, _ = route(affinity="cookie", session_cookie_name="where", session_cookie_max_age="60")
-    assert found.hash_by == (HashBy(kind="cookie", name="where", ttl=60.0, path="/"),)
-    assert found.backends[0].sticky
-    assert route(upstream_hash_by="$http_x_user$arg_id")[0].hash_by == (
-        HashBy(kind="header", name="x-user"),
-        HashBy(kind="query", name="id"),
-    )
+def test_enable_cors_allows_the_listed_origins_with_credentials():
+    cors = route_with(enable_cors="true", cors_allow_origin="https://a.example, https://*.b.example").cors
+    assert cors.origins == ("https://a.example", "https://*.b.example")
+    assert cors.credentials
 
 
-def test_sizes_times_and_limits():
-    found, _ = route(proxy_body_size="8m", proxy_read_timeout="3600", proxy_connect_timeout="2s", limit_rps="5")
-    assert (found.max_body, found.idle_timeout, found.backends[0].connect_timeout) == (8 << 20, 3600.0, 2.0)
-    assert route(limit_connections="3")[0].max_connections == 3
-    assert found.limits == (RateLimit(requests=5, burst=21),)
+def test_cors_allow_origin_has_no_effect_without_enable_cors():
+    assert route_with(cors_allow_origin="*").cors is None
 
 
-def test_cors():
-    found, _ = route(enable_cors="true", cors_allow_origin="https://a.example, https://*.b.example")
-    assert found.cors.origins == ("https://a.example", "https://*.b.example")
-    assert found.cors.credentials
-    assert route(cors_allow_origin="*")[0].cors is None
-
-
-def test_canaries_take_their_part():
-    def proxies_with(**annotations):
-        canary = ingress(rule("/", service="canary", host="a.example"), "canary", canary="true", **annotations)
-        return Proxies(ingress(rule("/", host="a.example"), "usual"), canary)
-
-    shares = proxies_with(canary_weight="30").ask("http://a.example/").backends
-    assert [(one.service, one.weight) for one in shares] == [("default/web", 70), ("default/canary", 30)]
-    by_header = proxies_with(canary_by_header="x-canary", canary_weight="30")
-    assert service_of(by_header.ask("http://a.example/", x_canary="always")) == "canary"
-    assert len(by_header.ask("http://a.example/", x_canary="never").backends) == 1
-    assert len(by_header.ask("http://a.example/").backends) == 2
-    by_value = proxies_with(canary_by_header="x-user", canary_by_header_value="ann")
-    assert [service_of(by_value.ask("http://a.example/", x_user=user)) for user in ("ann", "bob")] == ["canary", "web"]
-    by_cookie = proxies_with(canary_by_cookie="try")
-    assert service_of(by_cookie.ask("http://a.example/", cookie="a=b; try=always")) == "canary"
-
-
-def test_only_some_addresses():
-    assert route(whitelist_source_range="10.0.0.0/8, 192.0.2.1")[0].allowed == ("10.0.0.0/8", "192.0.2.1")
+def test_whitelist_source_range_allows_ranges_and_addresses():
+    assert route_with(whitelist_source_range="10.0.0.0/8, 192.0.2.1").allowed == ("10.0.0.0/8", "192.0.2.1")
 
 
 @pytest.mark.parametrize(
@@ -122,16 +216,18 @@ def test_only_some_addresses():
         {"configuration_snippet": "deny all;"},
     ],
 )
-def test_what_was_to_protect_and_cannot_refuses_everybody(annotations):
-    found, problems = route(**annotations)
-    assert found.status == 503
-    assert problems
+def test_invalid_or_unsupported_access_control_returns_503_and_is_reported(annotations):
+    assert route_with(**annotations).status == 503
+    assert problems_with(**annotations)
 
 
-def test_what_is_not_served_is_named():
-    found, problems = route(mirror_target="https://test.example", proxy_buffering="off", proxy_read_timeout="soon")
-    assert service_of(found) == "web"
-    assert problems == (
+# --- other problems ---
+
+
+def test_other_invalid_or_unsupported_annotations_are_reported_and_the_route_is_served():
+    annotations = {"mirror_target": "https://test.example", "proxy_buffering": "off", "proxy_read_timeout": "soon"}
+    assert service_of(route_with(**annotations)) == "web"
+    assert problems_with(**annotations) == (
         (
             "annotation nginx.ingress.kubernetes.io/proxy-read-timeout: 'soon' is not a duration "
             "such as 60 or 60s; the value is ignored"
@@ -159,11 +255,12 @@ def test_what_is_not_served_is_named():
     ],
     ids=lambda text: text[:20],
 )
-def test_a_malformed_url_or_number_is_reported(name, value):
-    (problem,) = route(**{name: value})[1]
+def test_an_unusable_value_is_reported_with_its_annotation(name, value):
+    (problem,) = problems_with(**{name: value})
     assert name.replace("_", "-") in problem
 
 
-def test_a_feature_that_is_switched_off_needs_no_support():
-    found, problems = route(enable_modsecurity="false", satisfy="all", session_cookie_name="unused")
-    assert (service_of(found), problems) == ("web", ())
+def test_an_unsupported_feature_that_is_switched_off_is_not_reported():
+    annotations = {"enable_modsecurity": "false", "satisfy": "all", "session_cookie_name": "unused"}
+    assert service_of(route_with(**annotations)) == "web"
+    assert problems_with(**annotations) == ()
