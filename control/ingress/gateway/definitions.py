@@ -1,8 +1,8 @@
 """The built-in CustomResourceDefinitions of the Gateway API, used until a user installs the official ones.
 
 They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
-experimental channel. Definitions that a user installs replace these (`control.api.writes.builtin_definitions`), and are
-never overwritten by them.
+experimental channel. They lack most of its patterns and CEL rules. Definitions that a user installs replace these
+(`control.api.writes.builtin_definitions`), and are never overwritten by them.
 
 The module is long because it is one table of schemas that share their parts. The build runs it to generate the SDK's
 models, so it may import only the standard library.
@@ -62,7 +62,7 @@ def group(required: str, properties: Mapping[str, Schema], *rules: Schema, **ext
     return schema | ({"x-kubernetes-validations": list(rules)} if rules else {})
 
 
-def array(items: Schema, max_items: int, *, min_items: int = 0, key: str = "", **extra: Any) -> Schema:
+def array(items: Schema, max_items: int | None, *, min_items: int = 0, key: str = "", **extra: Any) -> Schema:
     """Return an array schema. With `key`, it has the list type "map". Otherwise it is atomic."""
     kind = (
         {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [key]}
@@ -70,7 +70,8 @@ def array(items: Schema, max_items: int, *, min_items: int = 0, key: str = "", *
         else {"x-kubernetes-list-type": "atomic"}
     )
     return (
-        {"type": "array", "items": items, "maxItems": max_items}
+        {"type": "array", "items": items}
+        | ({"maxItems": max_items} if max_items else {})
         | ({"minItems": min_items} if min_items else {})
         | kind
         | extra
@@ -105,10 +106,10 @@ SELECTOR: Final = group(
                 {
                     "key": {"type": "string"},
                     "operator": {"type": "string"},
-                    "values": array({"type": "string"}, 64),
+                    "values": array({"type": "string"}, None),
                 },
             ),
-            64,
+            None,
         ),
     },
     **{"x-kubernetes-map-type": "atomic"},
@@ -401,12 +402,12 @@ def _backends(filters: Schema | None = None) -> Schema:
     return array(group("name", {**WEIGHTED, **({"filters": filters} if filters else {})}, WITH_PORT), 16)
 
 
-def _route(rule: Mapping[str, Schema], *, hosts: bool = True, required: str = "", **rules: Any) -> Schema:
+def _route(rule: Mapping[str, Schema], *, max_hosts: int = 16, required: str = "", **rules: Any) -> Schema:
     fields = {
         "parentRefs": array(group("name", PARENT), 32),
         "rules": array(group("", {"name": SECTION, **rule}), 16, **rules),
     }
-    return group(required, fields | ({"hostnames": array(HOST, 16)} if hosts else {}))
+    return group(required, fields | ({"hostnames": array(HOST, max_hosts)} if max_hosts else {}))
 
 
 HTTP_ROUTE: Final = _route(
@@ -429,8 +430,8 @@ GRPC_ROUTE: Final = _route(
         "backendRefs": _backends(_filters(_COMMON_FILTERS)),
     }
 )
-TLS_ROUTE: Final = _route({"backendRefs": _backends()}, required="rules")
-PLAIN_ROUTE: Final = _route({"backendRefs": _backends()}, hosts=False, required="rules")
+TLS_ROUTE: Final = _route({"backendRefs": _backends()}, max_hosts=1024, required="rules")
+PLAIN_ROUTE: Final = _route({"backendRefs": _backends()}, max_hosts=0, required="rules")
 
 # --- the kinds ------------------------------------------------------------------------------------------------------
 

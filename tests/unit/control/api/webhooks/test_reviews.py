@@ -176,3 +176,11 @@ async def test_error_in_a_match_condition_is_forbidden(api: Any) -> None:
 async def test_namespace_that_a_webhook_removes_is_restored(api: Any) -> None:
     Webhook(api, patching([{"op": "remove", "path": "/metadata/namespace"}]))
     assert (await api.config_map("a"))["metadata"]["namespace"] == "default"
+
+
+@pytest.mark.xfail(strict=True, reason="an empty list gets its stored form, null, before admission instead of after it")
+async def test_review_has_an_empty_list_as_the_request_has_it(api: Any) -> None:
+    webhook = Webhook(api, {"allowed": True})
+    spec = {"containers": [{"name": "c", "image": "i"}], "volumes": [{"name": "v", "projected": {"sources": []}}]}
+    await api.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})
+    assert webhook.requests[0]["object"]["spec"]["volumes"][0]["projected"]["sources"] == []
