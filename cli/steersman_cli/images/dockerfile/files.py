@@ -34,16 +34,24 @@ class Context:
         """Do what COPY does, with `--parents` and `--exclude`, into a new directory. Raises OSError, ValueError."""
         _make_directory(to)
         for source in sources:
-            pivot = _normalized(source.partition("/./")[0]) if "/./" in source else ""
             matches = self.matches(source)
             if not matches and not any(character in source for character in "*?["):
                 raise ValueError(f"{source} is not in the build context, or .dockerignore excludes it")
             for match in matches:
-                depth = len(Path(pivot).parts) if parents else len(match.parts) - (not (self.root / match).is_dir())
+                dropped = self._dropped_components(source, match, parents=parents)
                 for path in self._tree(match):
-                    relative = Path(*path.parts[depth:])
+                    relative = Path(*path.parts[dropped:])
                     if relative.parts and not excluded.match(relative.as_posix()):
                         self._copy_entry(path, to, relative, follow=path == match and not parents)
+
+    def _dropped_components(self, source: str, match: Path, *, parents: bool) -> int:
+        """Return how many leading components of a match's paths the destination leaves out."""
+        if parents:  # a/./b/c is copied to b/c, and a/b/c to a/b/c
+            prefix, pivot, _ = source.partition("/./")
+            return len(Path(_normalized(prefix)).parts) if pivot else 0
+        if (self.root / match).is_dir():  # only its contents are copied
+            return len(match.parts)
+        return len(match.parent.parts)
 
     def matches(self, source: str) -> list[Path]:
         """The paths that a source names. As in Docker, neither `..` nor a link leads out of the context."""
@@ -65,19 +73,23 @@ class Context:
 
     def _tree(self, path: Path, *, top: bool = True) -> Iterator[Path]:
         """A path and everything below it that is not ignored."""
-        name, full = path.as_posix(), self.root / path
-        if not path.parts or not self.ignored.match(name):
+        full = self.root / path
+        is_root = not path.parts
+        if is_root or not self.ignored.match(path.as_posix()):
             yield path
-        if full.is_dir() and (top or not full.is_symlink()) and not (path.parts and self.ignored.match_all_below(name)):
+        if not full.is_dir() or (full.is_symlink() and not top):
+            return
+        if is_root or not self.ignored.match_all_below(path.as_posix()):
             for child in sorted(full.iterdir()):
                 yield from self._tree(path / child.name, top=False)
 
     def _copy_entry(self, path: Path, to: Path, relative: Path, *, follow: bool) -> None:
-        source, target = self.root / path, to / relative
+        """Copy `path` of the context to `relative` below `to`, without a directory's contents."""
+        source = self.root / path
+        target = to / relative
         if any((to / parent).is_symlink() for parent in relative.parents):
             return  # the link has been copied, and writing through it could leave the directory
-        for original, copy in reversed(list(zip(path.parents, relative.parents, strict=False))[:-1]):
-            _make_directory(to / copy, like=self.root / original)
+        _make_parents(source, target, levels=len(relative.parent.parts))
         if source.is_dir() and not source.is_symlink():
             _make_directory(target, like=source)
         elif source.is_symlink() or source.is_file():
@@ -93,6 +105,13 @@ def _normalized(source: str) -> str:
 def _make_directory(directory: Path, like: Path | None = None) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     directory.chmod(like.stat().st_mode | 0o700 if like else 0o755)
+
+
+def _make_parents(source: Path, target: Path, levels: int) -> None:
+    """Create the nearest `levels` parent directories of `target`, with the modes of those of `source`."""
+    if levels:
+        _make_parents(source.parent, target.parent, levels - 1)
+        _make_directory(target.parent, like=source.parent)
 
 
 def _digest_of(file: Path, algorithm: str) -> str:
