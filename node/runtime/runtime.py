@@ -229,10 +229,17 @@ class ContainerdRuntime:
         container = self._containers.get_running(container_id)
         name = f"exec-{self._entropy.token(16)}"
         home = self._containers.homes / container_id
-        with explained("ExecError", f"container {container.key.container}"):
-            return await execs.start(
-                self._client, self._tasks, container_id, name, home, argv, tty=tty, stdin=stdin, size=size
-            )
+        release = self._containers.hold_task(container_id)
+        try:
+            with explained("ExecError", f"container {container.key.container}"):
+                process = await execs.start(
+                    self._client, self._tasks, container_id, name, home, argv, tty=tty, stdin=stdin, size=size
+                )
+        except BaseException:
+            release()
+            raise
+        process.on_exit(release)
+        return process
 
     async def attach(self, container_id: str, *, stdin: bool = False) -> Attachment:
         container = self._containers.get(container_id)

@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -28,7 +28,7 @@ from node.runtime.background import BackgroundTasks
 from node.runtime.client import CALL_S, RUNTIME, Containerd, failure, ignoring, wrap
 from node.runtime.containerd import containers_pb2, tasks_pb2
 from node.runtime.containers import signals
-from node.runtime.interface import ExecProcess, RuntimeFailure, Stream
+from node.runtime.interface import RuntimeFailure, Stream
 from node.runtime.stdio.inputs import Stdin, enlarge_pipe
 from steersman._streamframes import FRAME_BYTES, let_fill
 
@@ -49,7 +49,7 @@ async def start(
     tty: bool,
     stdin: bool,
     size: tuple[int, int] | None,
-) -> ExecProcess:
+) -> Exec:
     """Run argv in a container, with the user, environment and directory of its first process.
 
     Raises:
@@ -65,7 +65,7 @@ async def start(
         process["env"].append("TERM=xterm")
         if size is not None:
             process["consoleSize"] = {"width": size[0], "height": size[1]}
-    exec_ = _Exec(client, container_id, name, home / name, tty=tty, stdin=stdin)
+    exec_ = Exec(client, container_id, name, home / name, tty=tty, stdin=stdin)
     beginning = tasks.spawn(exec_.begin(msgspec.json.encode(process), record.container.runtime.name), f"start {name}")
     try:
         await asyncio.shield(beginning)
@@ -75,12 +75,14 @@ async def start(
     return exec_
 
 
-async def _close_after(beginning: asyncio.Task[None], exec_: _Exec) -> None:
+async def _close_after(beginning: asyncio.Task[None], exec_: Exec) -> None:
     await asyncio.gather(beginning, return_exceptions=True)
     await exec_.close()
 
 
-class _Exec:
+class Exec:
+    """Implements `node.runtime.interface.ExecProcess`."""
+
     def __init__(self, client: Containerd, container_id: str, name: str, home: Path, *, tty: bool, stdin: bool) -> None:
         self._client = client
         self._container_id = container_id
@@ -213,6 +215,11 @@ class _Exec:
         # Child processes may keep the output open, so end the streams after a short delay.
         self._loop.call_later(LINGER_S, self._end_streams)
         return int(response.exit_status)
+
+    def on_exit(self, callback: Callable[[], None]) -> None:
+        """Call back once the exit code is known, or no longer awaited."""
+        assert self._exit_task is not None
+        self._exit_task.add_done_callback(lambda _: callback())
 
     async def wait(self) -> int:
         assert self._exit_task is not None

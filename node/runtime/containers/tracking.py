@@ -16,7 +16,7 @@ import contextlib
 import datetime as dt
 import logging
 import shutil
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -41,6 +41,7 @@ KILL_S = 15.0  # how long to wait for an exit after SIGKILL
 # How long to wait for output after the task is deleted. The shim has closed its end by then, so only a busy host needs
 # this time.
 DRAIN_S = 10.0
+EXEC_EXIT_S = 5.0  # how long the deletion of a task waits for the exit codes of the commands that ended with it
 UNKNOWN_EXIT_CODE = 137  # Kubernetes' code for a container whose exit was not observed
 
 
@@ -52,6 +53,7 @@ class Entry:
     stop_signal: int
     exited: asyncio.Event = field(default_factory=asyncio.Event)
     finishing: asyncio.Task[None] | None = None
+    execs: set[asyncio.Future[None]] = field(default_factory=set)  # see `Containers.hold_task`
 
 
 class Containers:
@@ -87,6 +89,24 @@ class Containers:
         if not container.running:
             raise NotFound(f"container {container.key.container} has exited")
         return container
+
+    def hold_task(self, container_id: str) -> Callable[[], None]:
+        """Delay the deletion of a running container's task until the result is called. Raises NotFound.
+
+        The shim exits with the task, and the exit codes of the container's execs are then lost.
+        """
+        entry = self._entry(container_id)
+        if entry.finishing is not None:
+            raise NotFound(f"container {entry.container.key.container} has exited")
+        hold: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        entry.execs.add(hold)
+
+        def release() -> None:
+            if hold in entry.execs:
+                entry.execs.remove(hold)
+                hold.set_result(None)
+
+        return release
 
     def _entry(self, container_id: str) -> Entry:
         entry = self.entries.get(container_id)
@@ -171,6 +191,8 @@ class Containers:
             records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": unknown})
         except OSError as error:  # the exit status is then lost if the agent restarts
             log.warning("cannot save the container's exit record %s", fields(container=container.id, why=str(error)))
+        if entry.execs:
+            await asyncio.wait(entry.execs, timeout=EXEC_EXIT_S)
         try:
             await removal.delete_task(self._client, container.id)
         except grpc.aio.AioRpcError as error:

@@ -133,3 +133,21 @@ async def test_an_exited_container_is_refused(bench, container):
     await bench.runtime.stop(container.id, 0)
     with pytest.raises(NotFound, match="has exited"):
         await bench.runtime.exec(container.id, ["true"])
+
+
+async def test_a_command_that_ends_its_container_has_an_exit_code(bench, monkeypatch):
+    """The agent asks for the exit code late, as on a busy host. By then it could have deleted the container's task."""
+    container = await bench.run("sh", "-c", "until [ -e /dev/shm/stop ]; do sleep 0.02; done")
+    entry = bench.runtime._containers.entries[container.id]
+    tasks = bench.runtime._client.tasks
+    wait = tasks.Wait
+
+    async def wait_late(*arguments, **options):
+        await until(lambda: entry.finishing is not None, "the container has exited")
+        await asyncio.wait([entry.finishing], timeout=0.5)
+        return await wait(*arguments, **options)
+
+    monkeypatch.setattr(tasks, "Wait", wait_late)
+    async with await bench.runtime.exec(container.id, ["sh", "-c", "touch /dev/shm/stop; sleep 1000"]) as process:
+        assert await process.wait() == 128 + signal.SIGKILL
+    await until(entry.exited.is_set, "the container's exit is recorded")
