@@ -33,6 +33,7 @@ class ClusterState:
         self.informed = False  # whether a view has ever been received
         self.peers: dict[str, Peer] = {}
         self.pod_addresses: dict[str, tuple[str, ...]] = {}  # of this node's pods, by UID; `PodNetwork` writes it
+        self.internal_addresses: frozenset[str] | None = None  # see `Names.internal_clients`; `PodNetwork` writes it
         self.slices = EndpointSliceCache()
         self.zone = ""  # this node's topology zone
         self.mesh: Mapping[str, str] = {}  # mesh mode by Service
@@ -126,4 +127,5 @@ class ClusterState:
             self.view.custom_dns,
             groups,
             self.view.proxy_health,
+            self.internal_addresses,
         )

@@ -97,6 +97,7 @@ class PodNetwork:
                     await running.links_thread.run(running.self_test.attach, self._links.pod_gateway(running.underlay))
                 async with self._syncing:
                     await self._rules.install()
+                    self._update_internal_clients()
                 self._update_firewall()
                 await running.watch(self.repair)
                 if self.host.dns_ip:
@@ -238,6 +239,14 @@ class PodNetwork:
         """Compute and apply a change of rules while holding the sync lock."""
         async with self._syncing:
             await self._rules.apply(changed)
+            self._update_internal_clients()
+
+    def _update_internal_clients(self) -> None:
+        """Tell the DNS server which pods may not resolve outside names."""
+        addresses = self._rules.internal_addresses()
+        if self._cluster.informed and addresses != self._cluster.internal_addresses:
+            self._cluster.internal_addresses = addresses
+            self._update_dns(())
 
     async def detach(self, pod_uid: str) -> None:
         """Remove a pod's link and rules. A pod that was never attached is ignored."""
@@ -280,6 +289,7 @@ class PodNetwork:
                 return
             began = self._clock.monotonic()
             await self._rules.sync(self._refresh_cluster(), began)
+            self._update_internal_clients()
             await self._links.update_routes()
             self._update_firewall()
         await self._links.announce()
@@ -302,10 +312,13 @@ class PodNetwork:
     def _refresh_cluster(self) -> set[str]:
         """Index the latest view and update the DNS server. Return the keys of the Services that changed."""
         changed = self._cluster.refresh()
-        if self._running and self._running.dns and (names := self._cluster.dns_update(changed)):
-            self._running.dns.changed(names)
+        self._update_dns(changed)
         metrics.SERVICES_CHANGED.inc(len(changed))
         return changed
+
+    def _update_dns(self, changed_services: Collection[str]) -> None:
+        if self._running and self._running.dns and (names := self._cluster.dns_update(changed_services)):
+            self._running.dns.changed(names)
 
     # --- allowed sources and encryption ------------------------------------------------------------------------------
 

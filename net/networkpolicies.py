@@ -13,7 +13,7 @@ removing a pod anywhere in the cluster changes only a few elements.
         ip saddr @pods-default/app=frontend-… meta l4proto 6 th dport { 80 } accept
 
 Only forwarded packets are checked, after a Service's address was translated. Traffic between the host and its own pods
-is always allowed. Open connections are checked again when policies or labels change
+is allowed, except from the pods of an internal Compose network. Open connections are checked again when policies or labels change
 (`PolicySnapshot`). `steersman_common.network.ingressproxy` decides which sets contain the other nodes' Ingress proxies.
 Source: the NetworkPolicy API; its meaning is modelled in `steersman_common.network.networkpolicies`.
 """
@@ -47,6 +47,7 @@ from steersman_common.network.networkpolicies import (
     evaluate,
     read,
 )
+from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
 
 log = logging.getLogger(__name__)
 
@@ -69,6 +70,7 @@ class NetworkPolicies:
         self._parties: dict[str, Party] = {}  # all pods that are known, by key
         self._proxies: dict[Element, str] = {}  # the addresses of the nodes' proxies in the sets
         self._local: set[str] = set()  # keys of the pods on this node
+        self.internal: dict[str, str] = {}  # the addresses of this node's pods on internal Compose networks, by key
 
     def attach(self, uid: str, address: str) -> dict[str, Rules]:
         """Record the address of a pod on this node."""
@@ -95,9 +97,8 @@ class NetworkPolicies:
         }
         old_parties = {key: self._parties[key] for key in pods if key in self._parties}
         changes = self._update_policies(policies)
-        changes |= self._rules_for(
-            {*self._parties, *view.pods, *view.peers} if policies or relabelled_namespaces else pods
-        )
+        affects_all = policies or relabelled_namespaces or _confines_internal(before) != _confines_internal(view)
+        changes |= self._rules_for({*self._parties, *view.pods, *view.peers} if affects_all else pods)
         relabelled = (
             any(party.namespace in relabelled_namespaces for party in self._parties.values())
             if relabelled_namespaces
@@ -173,6 +174,7 @@ class NetworkPolicies:
     def _rules_for(self, pods: Iterable[str]) -> dict[str, Rules]:
         changes = {}
         for key in pods:
+            self.internal.pop(key, None)
             party = self._party(key)
             if party is None:
                 self._parties.pop(key, None)
@@ -214,6 +216,9 @@ class NetworkPolicies:
                 for policy in self._policies.values()
                 if policy.subjects.holds(party.namespace, party.labels, self._labels_of)
             ]
+            if _confines_internal(self._view) and any(policy.is_internal for policy in selecting):
+                self.internal[party.pod] = party.address
+                elements["internal", party.address] = ""
             for direction in DIRECTIONS:
                 jumps = tuple(
                     f"jump {policy_chain(policy, direction)}" for policy in selecting if direction in policy.rules
@@ -358,6 +363,10 @@ def _by_name(ports: Iterable[ContainerPort]) -> dict[NamedPort, set[int]]:
         if port.name:
             numbers.setdefault((port.protocol, port.name), set()).add(port.container_port)
     return numbers
+
+
+def _confines_internal(view: PolicyView) -> bool:
+    return is_on(view.namespaces.get("kube-system"), INTERNAL_NETWORKS)
 
 
 def _labels(namespaces: Mapping[str, Namespace], name: str) -> Mapping[str, str]:

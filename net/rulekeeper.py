@@ -90,6 +90,10 @@ class RuleKeeper:
     def __contains__(self, owner: str) -> bool:
         return any(owner in rules.table for rules in self._families.values())
 
+    def internal_addresses(self) -> frozenset[str]:
+        """Return the addresses of this node's pods on internal Compose networks."""
+        return frozenset(address for rules in self._families.values() for address in rules.policies.internal.values())
+
     async def apply(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
         """Replace the rules of some owners, such as a pod's host ports, for all families in one transaction."""
         changes = {family: rules.table.apply(changed(rules)) for family, rules in self._families.items()}

@@ -25,6 +25,7 @@ API_OVER_IPV6: Final = "steersman.io/api-over-ipv6"
 DEFAULT_APPARMOR: Final = "steersman.io/default-apparmor-profile"
 FIXED_OPEN_FILES: Final = "steersman.io/fixed-open-files-limit"
 HEALTH_CHECK_ROLES: Final = "steersman.io/health-check-roles"
+INTERNAL_NETWORKS: Final = "steersman.io/internal-networks"
 KUBE_SCHEDULER_RULES: Final = "steersman.io/kube-scheduler-rules"
 KUBELET_RULES: Final = "steersman.io/kubelet-rules"
 MOUNTABLE_SECRETS: Final = "steersman.io/mountable-secrets"
@@ -153,6 +154,13 @@ DEFAULTS: Final = {
         "true",
         "A service account with the annotation kubernetes.io/enforce-mountable-secrets limits its pods' Secrets",
         "a pod can use Secrets that its service account's annotation kubernetes.io/enforce-mountable-secrets forbids",
+    ),
+    "internal-networks": Default(
+        "0.7.0",
+        INTERNAL_NETWORKS,
+        "true",
+        "A Compose service that is only on internal networks cannot resolve outside names or connect to its node",
+        loss="services on internal Compose networks can resolve outside names and connect to their node",
     ),
     "volume-trash": Default(
         "0.4.0",

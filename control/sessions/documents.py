@@ -132,9 +132,9 @@ class NetworkPolicyDocument(RawObject, frozen=True):
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
         policy = _policy.decode(raw)
-        return cls(
-            metadata=policy.metadata, raw=raw, digest=hash((policy.uid, policy.spec.encode())), policy=read(policy)
-        )
+        parsed = read(policy)
+        digest = hash((policy.uid, policy.spec.encode(), parsed.is_internal))
+        return cls(metadata=policy.metadata, raw=raw, digest=digest, policy=parsed)
 
 
 @of_kind(CSIDriver)

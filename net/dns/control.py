@@ -56,6 +56,7 @@ class Names(msgspec.Struct, frozen=True):
     custom: Mapping[str, str] | None = None
     groups: Mapping[str, tuple[str, ...]] = {}
     proxy_health: ProxyHealth | None = None  # None: not served
+    internal_clients: frozenset[str] | None = None  # addresses that may not resolve outside names; None: unchanged
 
 
 class Sockets(NamedTuple):

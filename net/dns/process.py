@@ -106,6 +106,8 @@ class DnsProcess:
             self._zone.update(key, entry)
         self._zone.namespaces = names.namespaces
         self._zone.set_groups(names.groups)
+        if names.internal_clients is not None:
+            self._server.internal_clients = names.internal_clients
         if names.custom is not None:
             self._customize(names.custom)
         await self._health_checks.follow(names.health, names.proxy_health)

@@ -23,7 +23,7 @@ from dnslib import EDNS0, DNSError, DNSLabelError, DNSQuestion, DNSRecord
 from net.dns.failures import REPORT_PREFIX, RecentResponses
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
 from net.dns.metrics import METRICS
-from net.dns.records import AAAA, CNAME, FORMERR, NOTIMP, REFUSED, SERVFAIL, A, Answer, Record, Zone
+from net.dns.records import AAAA, CNAME, FORMERR, NOTIMP, NXDOMAIN, REFUSED, SERVFAIL, A, Answer, Record, Zone
 from net.dns.upstream import MAX_IN_FLIGHT, Upstream
 from steersman.clock import Clock
 
@@ -60,6 +60,7 @@ class DnsServer:
     """Answers DNS queries on the sockets that are passed to `start`."""
 
     def __init__(self, zone: Zone, upstream: Upstream, clock: Clock) -> None:
+        self.internal_clients: frozenset[str] = frozenset()  # addresses whose queries are never forwarded
         self._zone = zone
         self._upstream = upstream
         self._clock = clock
@@ -125,11 +126,16 @@ class DnsServer:
             return _counted(refusal(query, rcode), rcode)
         try:
             if self._custom and self._custom.affects(f"{name}.", record.q.qtype, client):
-                return Question(query, record, custom=self._custom, client=client)
-            return self._answer(query, record, name, stream=stream)
+                answer: bytes | Question = Question(query, record, custom=self._custom, client=client)
+            else:
+                answer = self._answer(query, record, name, stream=stream)
         except Exception:
             log.exception("cannot answer the DNS query for %r", name)
             return _counted(refusal(query, SERVFAIL), SERVFAIL)
+        if isinstance(answer, Question) and client in self.internal_clients:
+            # Docker answers SERVFAIL, at which musl would give up before it has tried all search domains.
+            return _counted(pack(self._reply(record, Answer(NXDOMAIN, outside=True)), record, stream=stream), NXDOMAIN)
+        return answer
 
     def _answer(self, query: bytes, record: DNSRecord, name: str, *, stream: bool) -> bytes | Question:
         kind = int(record.q.qtype)

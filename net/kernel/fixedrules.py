@@ -18,6 +18,7 @@ pass this host, and rejects packets to a ClusterIP without endpoints:
     forward       refuses Services without endpoints, and looks up the sender's policies in `egress` (`networkpolicies.py`)
     ingress-policies  looks up the recipient's policies in `ingress`
     host-input    keeps clients from reaching the host's own servers at a load balancer's address
+    internal-pods  refuses the pods in the set `internal` every server of the host but DNS
     mesh-…        the same policies, for connections that the mesh redirects to the host's proxy (`mesh.py`);
                   `forward` rejects all other connections to pod ports in the set `strict`
 
@@ -62,6 +63,7 @@ CONTAINERS = {
     "balancers": "{address}",
     "clusterips": "{address}",  # cluster IPs outside the host's `service_cidr`
     "nodes": "{address}",
+    "internal": "{address}",  # the pods of internal Compose networks
     "ingress": "{address} : verdict",
     "egress": "{address} : verdict",
 }
@@ -123,6 +125,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             ),
         ),
         "refuse": FixedChain("", ("meta l4proto 6 reject with tcp reset", f"reject with {icmp} type port-unreachable")),
+        "internal-pods": FixedChain("", _only_dns(host)),
         "guard": FixedChain(
             "type filter hook prerouting priority -150;",
             (*_loopback_balancers(host), *GUARD[host.family], established, *sources.routed(host)),
@@ -165,6 +168,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 *(_answered_by_ipvs(host) if host.proxy_mode == "ipvs" else ()),
                 f"{ip} daddr @balancers {icmp} type {BALANCER_ICMP[host.family]} accept",
                 f"{ip} daddr @balancers goto refuse",
+                f"{ip} saddr @internal goto internal-pods",
             ),
         ),
         "host-output": FixedChain("type filter hook output priority 0;", (*hide_dns_outage, established, *unserved)),
@@ -199,6 +203,12 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
         ),
         **(_passed_on_by_ipvs() if host.proxy_mode == "ipvs" else {}),
     }
+
+
+def _only_dns(host: HostNetwork) -> tuple[str, ...]:
+    """Refuse connections to the host, except to its DNS server. ICMP passes, because IPv6 finds neighbours with it."""
+    to_dns = f"{host.family.ip} daddr {host.dns_ip} meta l4proto {{ 6, 17 }} th dport 53 accept"
+    return (*([to_dns] if host.dns_ip else []), "meta l4proto != { 1, 58 } goto refuse")
 
 
 def _loopback_balancers(host: HostNetwork) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from typing import Final
 from steersman.document import Document
 from steersman_cli.compose import _binds
 from steersman_cli.compose._claims import PROJECT, object_name
+from steersman_common.network.networkpolicies import INTERNAL_NETWORK
 
 # Builds an object with the project's namespace and labels from an API version, a kind and a name.
 Labelled = Callable[[str, str, str], Document]
@@ -108,6 +109,7 @@ def policies(project: Document, labelled: Labelled, *, strict: bool = False) -> 
         if network in internal:
             confined = members | ({"matchExpressions": only_internal} if only_internal else {})
             documents.append(policy(f"internal-{network}", confined, egress=[{"to": peers}, _CLUSTER_DNS]))
+            documents[-1]["metadata"]["annotations"] = {INTERNAL_NETWORK: "true"}
     return documents
 
 

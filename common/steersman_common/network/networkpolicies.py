@@ -24,6 +24,8 @@ from steersman_common.network import ipfamilies
 
 INGRESS, EGRESS = "Ingress", "Egress"
 DIRECTIONS: Final = (EGRESS, INGRESS)  # in the order in which a packet meets them
+# Annotation of a policy: its pods can neither connect to their node, which no rule can forbid, nor resolve outside names.
+INTERNAL_NETWORK: Final = "steersman.io/internal-network"
 LAST_PORT: Final = 65535
 
 Labels = Mapping[str, str]
@@ -80,11 +82,15 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class ParsedNetworkPolicy:
-    """A parsed NetworkPolicy. `rules` has an entry for each direction that it covers."""
+    """A parsed NetworkPolicy. `rules` has an entry for each direction that it covers.
+
+    `is_internal`: it has the annotation INTERNAL_NETWORK.
+    """
 
     key: str
     subjects: Group
     rules: Mapping[str, tuple[Rule, ...]] = field(default_factory=dict)
+    is_internal: bool = False
 
     @property
     def groups(self) -> frozenset[Group]:
@@ -112,7 +118,9 @@ def read(policy: NetworkPolicy) -> ParsedNetworkPolicy:
         rules[INGRESS] = tuple(_rule(rule.from_, rule.ports, namespace) for rule in spec.ingress)
     if EGRESS in types:
         rules[EGRESS] = tuple(_rule(rule.to, rule.ports, namespace) for rule in spec.egress)
-    return ParsedNetworkPolicy(policy.key, Group(from_label_selector(spec.pod_selector), namespace), rules)
+    subjects = Group(from_label_selector(spec.pod_selector), namespace)
+    is_internal = policy.metadata.annotations.get(INTERNAL_NETWORK) == "true"
+    return ParsedNetworkPolicy(policy.key, subjects, rules, is_internal)
 
 
 def _rule(peers: Iterable[NetworkPolicyPeer], ports: Iterable[NetworkPolicyPort], namespace: str) -> Rule:

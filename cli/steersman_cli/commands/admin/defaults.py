@@ -10,6 +10,7 @@ from steersman.client import AsyncClient
 from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import SecurityContext
+from steersman.types.networking import NetworkPolicy
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman_cli.commands.admin import _kubeletrules
 from steersman_cli.compose._claims import PROJECT
@@ -20,7 +21,7 @@ from steersman_common.cluster import versions
 from steersman_common.cluster.identity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
 from steersman_common.images.namespaces import QUOTA
-from steersman_common.network import mesh, nodebalancer, proxyhealth
+from steersman_common.network import mesh, networkpolicies, nodebalancer, proxyhealth
 from steersman_common.network.podsources import ALLOWED_SOURCES
 from steersman_common.newdefaults import DEFAULTS, adoptable
 from steersman_common.notfound import ignoring
@@ -259,6 +260,16 @@ async def _forecast_mountable_secrets(client: AsyncClient) -> list[str]:
     return effects
 
 
+async def _forecast_internal_networks(client: AsyncClient) -> list[str]:
+    policies = [networkpolicies.read(policy) for policy in await client.list(NetworkPolicy)]
+    internal = [policy.subjects for policy in policies if policy.is_internal]
+    effects = []
+    for pod in await client.list(Pod, labels=PROJECT):
+        if any(group.namespace == pod.namespace and group.pods.matches(pod.metadata.labels) for group in internal):
+            effects.append(f"pod/{pod.name} -n {pod.namespace} would lose outside names and its node's ports at once")
+    return [*effects, "A project that version 0.6.0 or older started is affected from its next `up`."]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
@@ -277,6 +288,7 @@ FORECASTS: Final = {
     "kube-scheduler-rules": _forecast_scheduler_rules,
     "health-check-roles": _forecast_health_checks,
     "mountable-secrets": _forecast_mountable_secrets,
+    "internal-networks": _forecast_internal_networks,
     "volume-trash": _forecast_trash,
 }
 

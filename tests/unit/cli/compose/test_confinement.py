@@ -7,9 +7,11 @@ import pytest
 
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
+from steersman.types.networking import NetworkPolicy
 from steersman.version import VERSION
 from steersman_cli.compose import _cluster
 from steersman_cli.compose.convert import PROJECT
+from steersman_common.network.networkpolicies import read
 from steersman_common.newdefaults import STRICT_COMPOSE
 from tests.unit.cli.compose.conftest import container_of, converted, one, options_of, pod_of, template_of
 
@@ -80,6 +82,12 @@ def test_a_port_on_an_internal_network_is_not_published():
 def test_an_internal_network_has_no_rule_for_all_destinations():
     policy = one("NetworkPolicy", converted({"db": {}}, networks={"default": {"internal": True}}), "internal-default")
     assert all(rule.get("to") for rule in policy["spec"]["egress"])
+
+
+def test_only_the_policy_of_an_internal_network_closes_the_node_and_outside_names():
+    made = converted({"db": {}, "web": {"networks": {"front": None}}}, networks={"default": {"internal": True}})
+    policies = [NetworkPolicy.from_dict(document) for document in made.shared]
+    assert [policy.name for policy in policies if read(policy).is_internal] == ["internal-default"]
 
 
 def test_a_port_on_localhost_is_not_opened_to_other_networks():

@@ -34,6 +34,16 @@ def test_a_remembered_answer_has_the_number_of_its_own_question_and_dies_with_th
     assert ask(server, "web.default.svc.cluster.local", number=3).header.rcode == RCODE.NXDOMAIN
 
 
+@pytest.mark.parametrize("name", ["example.org", "away.default.svc.cluster.local", "1.2.0.192.in-addr.arpa"])
+def test_no_query_of_an_internal_client_is_forwarded(name):
+    server, zone = make_server(["192.0.2.53"])
+    add(zone, "away", {"type": "ExternalName", "externalName": "example.org"})
+    server.internal_clients = frozenset(["10.244.1.5"])
+    query = bytes(DNSRecord.question(name).pack())
+    assert DNSRecord.parse(server.respond(query, stream=False, client="10.244.1.5")).header.rcode == RCODE.NXDOMAIN
+    assert isinstance(server.respond(query, stream=False, client="10.244.1.6"), Question)
+
+
 def test_negative_answers_carry_the_soa():
     server, _ = make_server()
     for name, rcode in (("nope.default.svc.cluster.local", RCODE.NXDOMAIN), ("svc.cluster.local", RCODE.NOERROR)):
