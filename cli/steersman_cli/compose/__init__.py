@@ -1,8 +1,10 @@
 """Converts Docker Compose projects to Kubernetes objects, and runs them.
 
     project.py      a project, read by Docker's own docker-compose: interpolation, .env, extends, include, profiles
+    _runner.py      runs docker-compose
     convert.py      converts a project to objects, and reports unsupported keys
     _keytable.py    every key of the specification: implemented, harmless to ignore, or refused
+    _templates.py   warnings about Swarm's templates
     containers.py   a service's container
     storage.py      volumes, configs and secrets
     _imagevolumes.py  the VOLUME directories of images, which `_inspection.py` reads

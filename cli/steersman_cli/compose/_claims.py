@@ -32,6 +32,7 @@ class Claims:
         self.existing = {claim["metadata"]["name"]: claim for claim in existing}
         self._mounted = mounted
         self._chosen: dict[str, str] = {}  # by volume name
+        self._taken: set[str] = set()  # the chosen claims
 
     def volume_name(self, key: str, declared: Document | None = None) -> str:
         return (declared or {}).get("name") or f"{self.project}_{key}"
@@ -49,17 +50,18 @@ class Claims:
         """The existing claim of a volume, or else a free name for it."""
         if volume not in self._chosen:
             names = [preferred, dotted_name(volume), f"{preferred[:50]}-{_binds.digest(volume)}"]
-            names = [name for name in names if name not in self._chosen.values()]
+            names = [name for name in names if name not in self._taken]
             usable = [name for name in reversed(names) if name in self.existing and self._may_use(name)]
             usable.sort(key=lambda name: (name not in self._mounted, project_of(self.existing[name]) != self.project))
             free = [name for name in names if name not in self.existing]
             self._chosen[volume] = self._recorded(volume) or [*usable, *free, self._numbered(preferred)][0]
+            self._taken.add(self._chosen[volume])
         return self._chosen[volume]
 
     def _numbered(self, preferred: str) -> str:
         """Return a free name for a volume whose usual names are all taken."""
         names = (f"{preferred[:57].rstrip('-')}-{number}" for number in itertools.count(2))
-        return next(name for name in names if name not in self.existing and name not in self._chosen.values())
+        return next(name for name in names if name not in self.existing and name not in self._taken)
 
     def _recorded(self, volume: str) -> str:
         names = [name for name, claim in self.existing.items() if volume in volumes_of(claim)]
@@ -108,7 +110,7 @@ class Claims:
         unused = [
             other
             for other, claim in self.existing.items()
-            if other not in self._chosen.values()
+            if other not in self._taken
             and (other == preferred or (project_of(claim) == self.project and not is_implicit(claim)))
         ]
         if not unused:

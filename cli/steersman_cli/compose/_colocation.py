@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
+from steersman_cli.compose import _groups
 from steersman_cli.compose._binds import ANONYMOUS
 from steersman_cli.compose._sharing import Sharing
 from steersman_cli.compose.project import Project
@@ -33,18 +34,21 @@ def colocate(
     for name, service in project.inactive.items():
         mounts = [mount for mount in service.get("volumes") or () if mount["type"] == "volume" and mount.get("source")]
         own[name] = {storage.claim_of(mount["source"]) for mount in mounts} & persistent
+    of_members: dict[frozenset[str], set[str]] = {}
+    for members in {part.members for part in sharing.values()}:
+        of_members[members] = {claim for member in members for claim in own[member]}
     together = dict(own)
     for name, part in sharing.items():
         if (project.services[name].get("deploy") or {}).get("mode") != "global":
-            together[name] = own[name].union(*(own[member] for member in part.members))
-    used = [claims & persistent for claims in together.values()]
+            together[name] = own[name] | of_members[part.members]
+    groups = _groups.connected(claims & persistent for claims in together.values())
     obstacles = {}
     for name, pod in mounted.items():
         if obstacle := conflict(together[name] if sharing[name].joins else own[name], nodes):
             obstacles[name] = obstacle
         # An owner is scheduled first, so it names the claims of the services that join it.
         needed = together[name] if sharing[name].shares and not conflict(together[name], nodes) else own[name]
-        unmounted = needed.union(companions(needed & persistent, used, nodes)) - own[name]
+        unmounted = needed.union(companions(needed & persistent, groups, nodes)) - own[name]
         for number, claim in enumerate(sorted(unmounted)):
             volume = f"same-node-{number}"
             pod.volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
@@ -59,15 +63,13 @@ def _mounted_claims(pod: PodStorage) -> set[str]:
     }
 
 
-def companions(own: Collection[str], of_services: Iterable[Collection[str]], nodes: Mapping[str, str]) -> list[str]:
+def companions(own: Collection[str], groups: Mapping[str, frozenset[str]], nodes: Mapping[str, str]) -> list[str]:
     """Return the other claims that must be on the same node as a service's `own` claims.
 
     The result is empty if the claims are already on different nodes, because the service must still start. `nodes` maps
     claims to their nodes.
     """
-    group, others = set(own), [set(claims) for claims in of_services]
-    while connected := [claims for claims in others if claims & group and not claims <= group]:
-        group = group.union(*connected)
+    group = set(own).union(*(groups.get(claim, ()) for claim in own))
     return [] if conflict(group, nodes) else sorted(group.difference(own))
 
 

@@ -7,11 +7,12 @@ joins a network has none of its own, and a NetworkPolicy isolates it in a cluste
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from steersman.document import Document
+from steersman_cli.compose import _groups
 from steersman_cli.compose._claims import PROJECT, SERVICE
 from steersman_cli.compose._keytable import NAMESPACE_KEYS
 from steersman_cli.compose.notes import Notes
@@ -40,50 +41,61 @@ class Sharing:
         shares: its namespaces that other services join.
         members: the services that must be on its node, including itself. It is empty if nothing is shared.
         group: the value of its label GROUP.
+        constraints: the placement constraints of all members. An owner is scheduled first, and decides their node.
     """
 
     joins: dict[NamespaceKind, Join] = field(default_factory=dict)
     shares: tuple[NamespaceKind, ...] = ()
     members: frozenset[str] = frozenset()
     group: str = ""
+    constraints: tuple[str, ...] = ()
 
 
 def plan(project: Project) -> dict[str, Sharing]:
     """Return each service's part. Inactive services count too, so that enabling a profile does not replace an owner."""
-    owners = {name: _joined_owners(project, name) for name in project.all_services}
-    groups: list[set[str]] = []
-    for name, by_kind in owners.items():
-        if by_kind:
-            members = {name, *by_kind.values()}
-            connected = [group for group in groups if group & members]
-            groups = [group for group in groups if group not in connected] + [members.union(*connected)]
+    owners = _final_owners(project)
     shared = {(owner, kind) for by_kind in owners.values() for kind, owner in by_kind.items()}
+    all_owners = {owner for owner, _ in shared}
+    groups = _groups.connected({name, *by_kind.values()} for name, by_kind in owners.items() if by_kind)
+    services = project.all_services
+    of_groups = {
+        members: Sharing(members=members, group=min(members & all_owners), constraints=_constraints(services, members))
+        for members in set(groups.values())
+    }
     plans = {}
     for name in project.services:
-        members = next((group for group in groups if name in group), set())
-        plans[name] = Sharing(
-            {kind: _join(project, name, owner) for kind, owner in owners[name].items()},
-            tuple(kind for kind in NAMESPACE_KEYS if (name, kind) in shared),
-            frozenset(members),
-            min((owner for owner, _ in shared if owner in members), default=""),
+        plans[name] = replace(
+            of_groups[groups[name]] if name in groups else Sharing(),
+            joins={kind: _join(project, name, owner) for kind, owner in owners[name].items()},
+            shares=tuple(kind for kind in NAMESPACE_KEYS if (name, kind) in shared),
         )
     return plans
 
 
-def _final_owner(project: Project, name: str, kind: NamespaceKind) -> str:
-    """Follow a chain of services to the one that has a namespace of its own, or the host's."""
-    for _ in project.all_services:  # inactive services may form a cycle
-        name = project.owners(name).get(kind, name)
-    return name
+def _final_owners(project: Project) -> dict[str, dict[NamespaceKind, str]]:
+    """Return the owners of the namespaces that each service joins. The host's namespaces have no owner."""
+    services = project.all_services
+    direct = {name: project.owners(name) for name in services}
+    final: dict[str, dict[NamespaceKind, str]] = {name: {} for name in services}
+    for kind, key in NAMESPACE_KEYS.items():
+        ends = _ends_of_chains({name: owners[kind] for name, owners in direct.items() if kind in owners})
+        for name, owner in ends.items():
+            if services[owner].get(key) != "host":
+                final[name][kind] = owner
+    return final
 
 
-def _joined_owners(project: Project, name: str) -> dict[NamespaceKind, str]:
-    owners = {kind: _final_owner(project, name, kind) for kind in project.owners(name)}
-    return {kind: owner for kind, owner in owners.items() if not _is_hosts(project, owner, kind)}
-
-
-def _is_hosts(project: Project, name: str, kind: NamespaceKind) -> bool:
-    return project.all_services[name].get(NAMESPACE_KEYS[kind]) == "host"
+def _ends_of_chains(joined: Mapping[str, str]) -> dict[str, str]:
+    """Follow each service to the one that joins no other. Each link is followed once."""
+    ends: dict[str, str] = {}
+    for start in joined:
+        chain: set[str] = set()
+        name = start
+        while name in joined and name not in ends and name not in chain:  # inactive services may form a cycle
+            chain.add(name)
+            name = joined[name]
+        ends |= dict.fromkeys(chain, ends.get(name, name))
+    return ends
 
 
 def _join(project: Project, name: str, owner: str) -> Join:
@@ -105,11 +117,12 @@ def definition(project: Project, name: str, sharing: Sharing, notes: Notes) -> D
     """Return the keys that describe a service's own pod, without the namespaces that it joins."""
     service = dict(project.services[name])
     for kind in project.owners(name):
-        key, owner = NAMESPACE_KEYS[kind], _final_owner(project, name, kind)
+        key = NAMESPACE_KEYS[kind]
         if kind not in sharing.joins:
             service[key] = "host"
             continue
         service[key] = "none" if kind == "network" else ""
+        owner = sharing.joins[kind].labels[SERVICE]
         reason = f"the service shares the {kind} namespace of {owner}: move this to that service"
         for owners_key in _OWNERS_KEYS[kind]:
             if service.pop(owners_key, None):
@@ -118,19 +131,18 @@ def definition(project: Project, name: str, sharing: Sharing, notes: Notes) -> D
         for sysctl in [sysctl for sysctl in service["sysctls"] if sysctl.startswith(_OWNERS_SYSCTLS[kind])]:
             notes.leave_out(reason, "sysctls", sysctl, unsafe=True)
             del service["sysctls"][sysctl]
-    if sharing.shares and (constraints := _constraints(project, sharing)):
+    if sharing.shares and (constraints := list(sharing.constraints)):
         deploy = service.get("deploy") or {}
         service["deploy"] = deploy | {"placement": (deploy.get("placement") or {}) | {"constraints": constraints}}
     return service
 
 
-def _constraints(project: Project, sharing: Sharing) -> list[str]:
-    """The placement constraints of all members. An owner is scheduled first, and decides the node for all of them."""
+def _constraints(services: Mapping[str, Document], members: Collection[str]) -> tuple[str, ...]:
     constraints: list[str] = []
-    for member in sorted(sharing.members):
-        placement = (project.all_services[member].get("deploy") or {}).get("placement") or {}
+    for member in sorted(members):
+        placement = (services[member].get("deploy") or {}).get("placement") or {}
         constraints += placement.get("constraints") or ()
-    return list(dict.fromkeys(constraints))
+    return tuple(dict.fromkeys(constraints))
 
 
 def colocate(template: Document, project: Project, sharing: Sharing) -> None:

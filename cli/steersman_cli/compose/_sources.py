@@ -17,29 +17,36 @@ _MERGE_TAG: Final = re.compile(r"!(reset|override)\b")  # YAML tags that only Co
 _COMMENT: Final = re.compile(rb"(?m)(^|\s)#.*")
 
 
-def locate(files: Sequence[Path], path: Sequence[str]) -> str:
-    """Return a key's location in the first file that has it, as `compose.yaml:12`, or "" if no file has the key.
+class KeyLocator:
+    """Finds the lines of keys. Each file is parsed once."""
 
-    A key that a service inherits is located at the service's `extends`.
-    """
-    roots = [(file, root) for file in files for root in _limits.documents(file)]
-    for candidate in (path, (*path[:2], "extends")):
-        for file, root in roots:
-            if number := _line(root, candidate):
-                return f"{file.name}:{number}"
-    return ""
+    def __init__(self, files: Sequence[Path]) -> None:
+        self._roots = [(file, root) for file in files for root in _limits.documents(file)]
+        self._entries: dict[Any, dict[str, tuple[Any, Any]]] = {}  # the key and value nodes, by mapping node
 
+    def locate(self, path: Sequence[str]) -> str:
+        """Return a key's location in the first file that has it, as `compose.yaml:12`, or "" if no file has the key.
 
-def _line(node: Any, path: Sequence[str]) -> int:
-    """Return a key's line, or 0. The search ends at a list, because docker-compose merges and reorders lists."""
-    line = 0
-    for word in path:
-        entries = {key.value: (key, value) for key, value in _limits.entries(node)}
-        if word not in entries:
-            return line if isinstance(node.value, list) and node.value and not entries else 0
-        key, node = entries[word]
-        line = key.start_mark.line + 1
-    return line
+        A key that a service inherits is located at the service's `extends`.
+        """
+        for candidate in (path, (*path[:2], "extends")):
+            for file, root in self._roots:
+                if number := self._line(root, candidate):
+                    return f"{file.name}:{number}"
+        return ""
+
+    def _line(self, node: Any, path: Sequence[str]) -> int:
+        """Return a key's line, or 0. The search ends at a list, because docker-compose merges and reorders lists."""
+        line = 0
+        for word in path:
+            if node not in self._entries:
+                self._entries[node] = {key.value: (key, value) for key, value in _limits.entries(node)}
+            entries = self._entries[node]
+            if word not in entries:
+                return line if isinstance(node.value, list) and node.value and not entries else 0
+            key, node = entries[word]
+            line = key.start_mark.line + 1
+        return line
 
 
 def check_syntax(files: Iterable[Path]) -> None:

@@ -16,7 +16,7 @@ import json
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from steersman.deprecation import renamed_names
@@ -30,6 +30,7 @@ from steersman_cli.compose import (
     _keys,
     _pods,
     _sharing,
+    _templates,
     networking,
     scheduling,
 )
@@ -54,17 +55,17 @@ class Conversion:
     """The Kubernetes objects of a Compose project, and the warnings from converting it.
 
     Attributes:
-    shared: objects of the whole project: volumes, files, networks.
-    services: the objects of each service, its workload last.
-    order: names of the services, each after those that it depends on.
-    left_out: keys that have no effect (their path, and why).
-    changed: keys that work differently than with Docker (their path, and how).
-    sources: by service, the paths of this machine that it mounts, and whether a missing one is created.
-    obstacles: by service, why it cannot start in this cluster.
-    findings: the keys of `left_out` and `changed`, with those that are unsafe marked.
-    definitions: by service, the keys that were converted.
-    strict: see `convert`.
-    image_volumes: see `convert`.
+        shared: objects of the whole project: volumes, files, networks.
+        services: the objects of each service, its workload last.
+        order: names of the services, each after those that it depends on.
+        left_out: the path and reason of the `findings` that are ignored. Only programs for older versions read it.
+        changed: likewise for the other `findings`.
+        sources: by service, the paths of this machine that it mounts, and whether a missing one is created.
+        obstacles: by service, why it cannot start in this cluster.
+        findings: the keys that have no effect, or work differently than with Docker.
+        definitions: by service, the keys that were converted.
+        strict: see `convert`.
+        image_volumes: see `convert`.
     """
 
     namespace: str
@@ -116,62 +117,58 @@ def convert(
         ProjectError: the variable of a config or secret is not set, or two names collide.
     """
     _check_names(project)
-    reviewed, order = _keys.review(project.document), project.with_dependencies(project.services)
+    namespace = namespace or object_name(project.name)
+    labelled = partial(_project_object, project.name, namespace)
+    findings = [*_keys.review(project.document), *_templates.review(project.document)]
+    order = project.with_dependencies(project.services)
     notes = {name: Notes(name) for name in project.services}
     sharing = _sharing.plan(project)
     project = _definitions.effective(project, sharing, notes, strict=strict)
-    namespace, claims = namespace or object_name(project.name), claims or {}
-    labelled = partial(_project_object, project.name, namespace)
-    directory = project.files[0].absolute().parent if project.files else None
-    known = known or _claims.Claims(project.name)
+
     storage = Storage(
         project.document,
         labelled,
         local=local,
-        directory=directory,
-        existing=claims,
-        known=known,
+        directory=project.files[0].absolute().parent if project.files else None,
+        existing=claims or {},
+        known=known or _claims.Claims(project.name),
         strict=strict,
         image_volumes=image_volumes,
     )
     storage.claims()
     storage.files()
     mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
-    obstacles = _colocation.colocate(project, storage, mounted, sharing, claims)
+    obstacles = _colocation.colocate(project, storage, mounted, sharing, claims or {})
     policies = _isolation.policies(project.document | {"services": project.all_services}, labelled, strict=strict)
-    isolated = _isolation.isolates_networks(policies)
-    services: dict[str, tuple[Document, ...]] = {}
-    for name, service in project.services.items():
-        networking.check_service(service, notes[name], local=local)
-        template = _pod(project, name, mounted[name], sharing[name], notes[name], local=local, sysctls=allowed_sysctls)
-        annotations = template["metadata"]["annotations"]
-        if digest := (built or {}).get(name):
-            annotations[IMAGE_DIGEST_ANNOTATION] = digest
-        annotations[CONFIG_HASH] = _config_hash(template, storage.objects)
-        workload = _workload(project, name, template, labelled)
-        ports = published_ports(
-            name, service, _selector(project, name), labelled, local=local, isolated=isolated, strict=strict
-        )
-        if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
-            ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
-        # As with Docker, a service in another one's network is reached by the other's name.
-        names = [] if "network" in sharing[name].joins else _headless_services(project, name, labelled)
-        services[name] = (*names, *ports, workload)
-    all_notes = (*notes.values(), *storage.notes, *_network_notes(project))
-    findings = tuple(dict.fromkeys((*reviewed, *(finding for part in all_notes for finding in part.findings))))
+
+    converter = _ServiceConverter(
+        project=project,
+        labelled=labelled,
+        storage_objects=storage.objects,
+        digests=built or {},
+        allowed_sysctls=allowed_sysctls,
+        local=local,
+        strict=strict,
+        isolated=_isolation.isolates_networks(policies),
+    )
+    services = {name: converter.objects(name, mounted[name], sharing[name], notes[name]) for name in project.services}
+
+    for part in (*notes.values(), *storage.notes, *_network_notes(project)):
+        findings += part.findings
+    findings = list(dict.fromkeys(findings))
     return Conversion(
-        namespace,
-        (*storage.objects, *policies),
-        services,
-        order,
-        tuple((finding.path, finding.reason) for finding in findings if finding.ignored),
-        tuple((finding.path, finding.reason) for finding in findings if not finding.ignored),
-        {name: pod.sources for name, pod in mounted.items()},
-        obstacles,
-        findings,
-        project.services,
-        strict,
-        dict(image_volumes or {}),
+        namespace=namespace,
+        shared=(*storage.objects, *policies),
+        services=services,
+        order=order,
+        left_out=tuple((finding.path, finding.reason) for finding in findings if finding.ignored),
+        changed=tuple((finding.path, finding.reason) for finding in findings if not finding.ignored),
+        sources={name: pod.sources for name, pod in mounted.items()},
+        obstacles=obstacles,
+        findings=tuple(findings),
+        definitions=project.services,
+        strict=strict,
+        image_volumes=dict(image_volumes or {}),
     )
 
 
@@ -232,109 +229,174 @@ def _network_notes(project: Project) -> Iterable[Notes]:
         yield notes
 
 
-def _headless_services(project: Project, name: str, labelled: networking.Labelled) -> list[Document]:
-    """A Service for each name that only this service has. The first also lists the other names as its DNS aliases."""
-    service, links = project.services[name], networking.links({"services": project.all_services})
-    owners = Counter(
-        alias
-        for other, keys in project.all_services.items()
-        for alias in networking.names(other, keys, links.get(other, ()))
-    )
-    primary, *others = networking.headless_services(
-        name, service, links.get(name, ()), _selector(project, name), labelled
-    )
-    services = [primary, *(other for other in others if owners[other["metadata"]["name"]] == 1)]
-    aliases = networking.docker_names(name, service, links.get(name, ()))
-    numbered = scheduling.replicas(service) == 1 and not service.get("container_name")
-    container_names = [f"{project.name}-{name}-1".lower()] if numbered else []
-    aliases += [*container_names, *networking.shared_aliases(project.document, name, service, container_names)]
-    taken = {headless["metadata"]["name"] for headless in services}
-    if aliases := [alias for alias in aliases if alias not in taken]:
-        primary["metadata"]["annotations"] = {DNS_ALIASES: ",".join(aliases)}
-    return services
+@dataclass(frozen=True, kw_only=True)
+class _ServiceConverter:
+    """Builds the objects of a project's services. What depends on all services is computed once.
 
+    Attributes:
+        storage_objects: the project's claims, ConfigMaps and Secrets.
+        digests: those of the images in the cluster's registry, by service.
+        isolated: whether NetworkPolicies restrict who can connect to the services.
+    """
 
-def _pod(
-    project: Project,
-    name: str,
-    storage: PodStorage,
-    sharing: _sharing.Sharing,
-    notes: Notes,
-    *,
-    local: bool,
-    sysctls: Collection[str],
-) -> Document:
-    service, selector = project.services[name], _selector(project, name)
-    main = container(object_name(name), service, image_of(project, name), notes)
-    spec: Document = {
-        "containers": [main | ({"volumeMounts": storage.mounts} if storage.mounts else {})],
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "terminationGracePeriodSeconds": seconds(service.get("stop_grace_period"), STOP_GRACE_S),
-        **({"volumes": [*storage.volumes.values()]} if storage.volumes else {}),
-        **scheduling.placement(service, selector, notes),
-        **_pods.spec(service, notes, local=local, allowed_sysctls=sysctls),
-    }
-    options = _pods.options(service, storage, sharing, notes, local=local, job=_is_job(project, name))
-    metadata = _pods.metadata(service, options, local=local)
-    metadata["labels"] |= selector | _isolation.labels(service)
-    metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())
-    template = {"metadata": metadata, "spec": spec}
-    _sharing.colocate(template, project, sharing)
-    if _writes_data(template):
-        scheduling.protect_data(service, spec, selector, notes)
-    return template
+    project: Project
+    labelled: networking.Labelled
+    storage_objects: Sequence[Document]
+    digests: Mapping[str, str]
+    allowed_sysctls: Collection[str]
+    local: bool
+    strict: bool
+    isolated: bool
 
+    def objects(self, name: str, storage: PodStorage, sharing: _sharing.Sharing, notes: Notes) -> tuple[Document, ...]:
+        """Return the Services and policy of a service, and its workload last."""
+        service = self.project.services[name]
+        networking.check_service(service, notes, local=self.local)
+        workload = self._workload(name, self._pod_template(name, storage, sharing, notes))
+        ports = published_ports(
+            name,
+            service,
+            _selector(self.project, name),
+            self.labelled,
+            local=self.local,
+            isolated=self.isolated,
+            strict=self.strict,
+        )
+        if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
+            ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
+        if "network" in sharing.joins:  # as with Docker, it is reached by the name of the network's owner
+            return (*ports, workload)
+        return (*self._headless_services(name), *ports, workload)
 
-def _config_hash(template: Document, objects: Iterable[Document]) -> str:
-    """Hash a pod template and its mounted ConfigMaps and Secrets, whose changes a running pod would not see."""
-    names = set()
-    for volume in template["spec"].get("volumes", ()):
-        names.add(("ConfigMap", volume.get("configMap", {}).get("name")))
-        names.add(("Secret", volume.get("secret", {}).get("secretName")))
-    files = [document for document in objects if (document["kind"], document["metadata"]["name"]) in names]
-    return hashlib.sha256(json.dumps([template, files], sort_keys=True).encode()).hexdigest()[:16]
+    # --- names ---
 
+    def _headless_services(self, name: str) -> list[Document]:
+        """A Service for each name that only this service has. The first lists the other names as its DNS aliases."""
+        project = self.project
+        service = project.services[name]
+        links = self._links.get(name, ())
+        primary, *others = networking.headless_services(name, service, links, _selector(project, name), self.labelled)
+        services = [primary, *(other for other in others if self._name_counts[other["metadata"]["name"]] == 1)]
+        container_names = []
+        if scheduling.replicas(service) == 1 and not service.get("container_name"):
+            container_names.append(f"{project.name}-{name}-1".lower())
+        aliases = [
+            *networking.docker_names(name, service, links),
+            *container_names,
+            *networking.shared_aliases(project.document, name, service, container_names),
+        ]
+        taken = {headless["metadata"]["name"] for headless in services}
+        if aliases := [alias for alias in aliases if alias not in taken]:
+            primary["metadata"]["annotations"] = {DNS_ALIASES: ",".join(aliases)}
+        return services
 
-def _is_job(project: Project, name: str) -> bool:
-    """Whether the file says that a service runs to completion."""
-    service = project.services[name]
-    awaited = any(
-        (other.get("depends_on") or {}).get(name, {}).get("condition") == "service_completed_successfully"
-        for other in project.all_services.values()
-    )
-    mode = (service.get("deploy") or {}).get("mode") or ""
-    return awaited or mode.endswith("-job") or _pods.restart_policy(service)[0] == "no"
+    @cached_property
+    def _links(self) -> dict[str, list[str]]:
+        return networking.links({"services": self.project.all_services})
 
+    @cached_property
+    def _name_counts(self) -> Counter[str]:
+        """How many services have each name or alias."""
+        counts = Counter[str]()
+        for name, service in self.project.all_services.items():
+            counts.update(networking.names(name, service, self._links.get(name, ())))
+        return counts
 
-def _workload(project: Project, name: str, template: Document, labelled: networking.Labelled) -> Document:
-    service, selector = project.services[name], _selector(project, name)
-    number = scheduling.replicas(service)
-    if _is_job(project, name):
-        policy, attempts = _pods.restart_policy(service)
-        template["spec"]["restartPolicy"] = "OnFailure" if policy == "on-failure" else "Never"
-        job = labelled("batch/v1", "Job", object_name(name))
-        job["spec"] = {
-            # A Job fails as soon as the restart that reaches its limit begins.
-            "backoffLimit": 0 if policy != "on-failure" else attempts + 1 if attempts else _UNLIMITED,
-            "completions": number,
-            "parallelism": number,
+    # --- pods ---
+
+    def _pod_template(self, name: str, storage: PodStorage, sharing: _sharing.Sharing, notes: Notes) -> Document:
+        project = self.project
+        service = project.services[name]
+        selector = _selector(project, name)
+        main = container(object_name(name), service, image_of(project, name), notes)
+        spec: Document = {
+            "containers": [main | ({"volumeMounts": storage.mounts} if storage.mounts else {})],
+            "automountServiceAccountToken": False,
+            "enableServiceLinks": False,
+            "terminationGracePeriodSeconds": seconds(service.get("stop_grace_period"), STOP_GRACE_S),
+            **({"volumes": [*storage.volumes.values()]} if storage.volumes else {}),
+            **scheduling.placement(service, selector, notes),
+            **_pods.spec(service, notes, local=self.local, allowed_sysctls=self.allowed_sysctls),
+        }
+        options = _pods.options(service, storage, sharing, notes, local=self.local, job=self._is_job(name))
+        metadata = _pods.metadata(service, options, local=self.local)
+        metadata["labels"] |= selector | _isolation.labels(service)
+        metadata["labels"] |= _isolation.shared_labels(project.document, service.get("networks") or ())
+        template = {"metadata": metadata, "spec": spec}
+        _sharing.colocate(template, project, sharing)
+        if _writes_data(template):
+            scheduling.protect_data(service, spec, selector, notes)
+        if digest := self.digests.get(name):
+            metadata["annotations"][IMAGE_DIGEST_ANNOTATION] = digest
+        metadata["annotations"][CONFIG_HASH] = self._config_hash(template)
+        return template
+
+    def _config_hash(self, template: Document) -> str:
+        """Hash a pod template and its mounted ConfigMaps and Secrets, whose changes a running pod would not see."""
+        positions: set[int] = set()
+        for volume in template["spec"].get("volumes", ()):
+            positions.update(self._positions.get(("ConfigMap", volume.get("configMap", {}).get("name")), ()))
+            positions.update(self._positions.get(("Secret", volume.get("secret", {}).get("secretName")), ()))
+        files = [self.storage_objects[position] for position in sorted(positions)]
+        return hashlib.sha256(json.dumps([template, files], sort_keys=True).encode()).hexdigest()[:16]
+
+    @cached_property
+    def _positions(self) -> dict[tuple[str, str], list[int]]:
+        """The indexes of `storage_objects`, by kind and name. Another order would change the hash of running pods."""
+        positions: dict[tuple[str, str], list[int]] = {}
+        for position, document in enumerate(self.storage_objects):
+            positions.setdefault((document["kind"], document["metadata"]["name"]), []).append(position)
+        return positions
+
+    # --- workloads ---
+
+    def _is_job(self, name: str) -> bool:
+        """Whether the file says that a service runs to completion."""
+        service = self.project.services[name]
+        mode = (service.get("deploy") or {}).get("mode") or ""
+        policy, _ = _pods.restart_policy(service)
+        return name in self._awaited or mode.endswith("-job") or policy == "no"
+
+    @cached_property
+    def _awaited(self) -> set[str]:
+        """The services whose completion another service waits for."""
+        awaited = set()
+        for service in self.project.all_services.values():
+            for name, dependency in (service.get("depends_on") or {}).items():
+                if dependency.get("condition") == "service_completed_successfully":
+                    awaited.add(name)
+        return awaited
+
+    def _workload(self, name: str, template: Document) -> Document:
+        service = self.project.services[name]
+        selector = {"matchLabels": _selector(self.project, name)}
+        if self._is_job(name):
+            return self.labelled("batch/v1", "Job", object_name(name)) | {"spec": _job_spec(service, template)}
+        if (service.get("deploy") or {}).get("mode") == "global":
+            daemon_set = self.labelled("apps/v1", "DaemonSet", object_name(name))
+            daemon_set["spec"] = {"selector": selector, "template": template}
+            return daemon_set
+        deployment = self.labelled("apps/v1", "Deployment", object_name(name))
+        deployment["metadata"]["annotations"] = {_binds.DATA_IN_CLAIMS: "true"}
+        deployment["spec"] = {
+            "replicas": scheduling.replicas(service),
+            "selector": selector,
+            "strategy": scheduling.strategy(service, keeps_data=_writes_data(template)),
             "template": template,
         }
-        return job
-    if (service.get("deploy") or {}).get("mode") == "global":
-        daemon = labelled("apps/v1", "DaemonSet", object_name(name))
-        daemon["spec"] = {"selector": {"matchLabels": selector}, "template": template}
-        return daemon
-    deployment = labelled("apps/v1", "Deployment", object_name(name))
-    deployment["metadata"]["annotations"] = {_binds.DATA_IN_CLAIMS: "true"}
-    deployment["spec"] = {
-        "replicas": number,
-        "selector": {"matchLabels": selector},
-        "strategy": scheduling.strategy(service, keeps_data=_writes_data(template)),
-        "template": template,
-    }
-    return deployment
+        return deployment
+
+
+def _job_spec(service: Document, template: Document) -> Document:
+    policy, attempts = _pods.restart_policy(service)
+    if policy == "on-failure":
+        template["spec"]["restartPolicy"] = "OnFailure"
+        backoff_limit = attempts + 1 if attempts else _UNLIMITED  # a Job fails as the restart at its limit begins
+    else:
+        template["spec"]["restartPolicy"] = "Never"
+        backoff_limit = 0
+    replicas = scheduling.replicas(service)
+    return {"backoffLimit": backoff_limit, "completions": replicas, "parallelism": replicas, "template": template}
 
 
 def _writes_data(template: Document) -> bool:

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import graphlib
-import json
 import os
 import re
-import subprocess
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
 from steersman.deprecation import renamed_names
-from steersman_cli.compose import _keytable, _limits, _program, _sources
+from steersman_cli.compose import _keytable, _limits, _runner, _sources
+from steersman_cli.compose._runner import TIMEOUT_S as TIMEOUT_S  # noqa: PLC0414 - a released name here
 from steersman_common.pods.containeroptions import NamespaceKind
 from steersman_common.text import terminal
 
@@ -23,23 +22,13 @@ RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
 RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
 
 DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
-TIMEOUT_S: Final = 60.0
-# How Go's runtime dies at a memory limit. Its garbage collector does not check every allocation, and then crashes.
-_OUT_OF_MEMORY: Final = re.compile(
-    r"(?:out of|cannot allocate) memory|pthread_create failed|failed to create new OS thread|(?<!signal )SIGSEGV: segmentation"
-)
-# A warning about a key, such as: service "web": deploy.mode: deploy.mode is only honored in Swarm mode
-_ABOUT_SWARM: Final = re.compile(
-    r'time="[^"]{1,40}" level=warning msg="(?:service \\"|configs\.|secrets\.).{1,600}? '
-    r"(?:outside|only [A-Za-z ]{1,50}) Swarm\b"
-)
 
 
 class ProjectError(Exception):
     """The Compose files cannot be read. The message says where and why."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Project:
     """A loaded Compose project.
 
@@ -68,21 +57,35 @@ class Project:
 
     def line(self, *path: str) -> str:
         """A key's location, as `compose.yaml:12`; "" if no file has the key."""
-        return _sources.locate((*reversed(self.files), *self.included), path)
+        return self._key_locator.locate(path)
+
+    @cached_property
+    def _key_locator(self) -> _sources.KeyLocator:
+        return _sources.KeyLocator((*reversed(self.files), *self.included))
 
     def owners(self, name: str) -> dict[NamespaceKind, str]:
         """The services whose namespaces a service joins, by `service:NAME` or by the name of their container."""
         owners: dict[NamespaceKind, str] = {}
-        services = self.all_services
         for kind, key in _keytable.NAMESPACE_KEYS.items():
-            prefix, _, target = (services.get(name, {}).get(key) or "").partition(":")
-            if prefix not in ("service", "container"):
-                continue
-            for other, service in (self.services if name in self.services else services).items():
-                own = other if prefix == "service" else service.get("container_name") or f"{self.name}-{other}-1"
-                if own == target and not (kind == "ipc" and service.get("ipc") in ("private", "none")):
-                    owners[kind] = other
+            for owner in self._services_by_reference.get(self._service(name).get(key) or "", ()):
+                is_disabled = name in self.services and owner not in self.services
+                is_private = kind == "ipc" and self._service(owner).get("ipc") in ("private", "none")
+                if not is_disabled and not is_private:
+                    owners[kind] = owner
         return owners
+
+    def _service(self, name: str) -> dict[str, Any]:
+        return self.services.get(name) or self.inactive.get(name) or {}
+
+    @cached_property
+    def _services_by_reference(self) -> dict[str, list[str]]:
+        """The services that each value of `network_mode`, `ipc` or `pid` can mean. Profiles may share a container name."""
+        services: dict[str, list[str]] = {}
+        for name, service in self.all_services.items():
+            container = service.get("container_name") or f"{self.name}-{name}-1"
+            services[f"service:{name}"] = [name]
+            services.setdefault(f"container:{container}", []).append(name)
+        return services
 
     def dependencies(self, name: str) -> dict[str, dict[str, Any]]:
         """A service's `depends_on` and its owners, without the services that are not enabled."""
@@ -94,15 +97,15 @@ class Project:
     def with_dependencies(self, names: Iterable[str]) -> tuple[str, ...]:
         """These services and all that they depend on, each after its dependencies. `load` has refused cycles."""
         ordered: dict[str, None] = {}
-
-        def add(name: str) -> None:
-            for other in self.dependencies(name):
-                if other not in ordered:
-                    add(other)
-            ordered[name] = None
-
-        for name in names:
-            add(name)
+        visited: set[str] = set()
+        stack = list(names)[::-1]
+        while stack:
+            name = stack[-1]
+            if name in visited:  # its dependencies are ordered now
+                ordered[stack.pop()] = None
+            else:
+                visited.add(name)
+                stack += reversed(self.dependencies(name))
         return tuple(ordered)
 
     def with_service(self, name: str, **keys: Any) -> Project:
@@ -123,63 +126,54 @@ def load(
 
     `services` are enabled even if their profiles are not.
     """
-    words = [word for file in files for word in ("--file", str(file))]
-    env_flags = [word for file in env_files for word in ("--env-file", str(file))]
-    words += [*env_flags, *(["--project-name", name] if name else [])]
-    env_directories = [] if files else [Path.cwd()]
-    files = tuple(files) or _default_files()
-    env_directories += [file.absolute().parent for file in files[:1]]
-    run = partial(_run_compose, *words, stdin=sys.stdin.read() if Path("-") in files else "")
+    stdin = sys.stdin.read() if Path("-") in (files or _default_files()) else ""
+    compose = _runner.DockerCompose(files, env_files, name, stdin)
     try:
-        included = tuple(file for file in _limits.check_files(files) if file not in files)
-        from_variable = [Path(file) for file in os.environ.get("COMPOSE_ENV_FILES", "").split(",") if file]
-        for env_file in env_files or from_variable or [file.parent / ".env" for file in files[:1]]:
-            _warn(_sources.check_env_file(env_file))
-        try:
-            document, inactive = _read(run, profiles, services)
-        except ProjectError as error:
-            _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
-            raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
-        _limits.check_project(document)
-    except ValueError as error:
+        project = _read(compose, profiles, services)
+        _limits.check_project(project.document)
+        _fill_from_variables(project, compose)
+    except (ValueError, _runner.ComposeError) as error:
         raise ProjectError(str(error)) from None
-    from_variables = [
-        source
-        for part in ("secrets", "configs")
-        for source in (document.get(part) or {}).values()
-        if "environment" in source
-    ]
-    if from_variables:  # docker-compose knows the variables of .env files, too
-        lines = run("config", "--environment", quiet=True).splitlines()
-        listed = dict(line.split("=", 1) for line in lines if "=" in line)
-        names = {source["environment"] for source in from_variables} & (listed.keys() - os.environ.keys())
-        variables = _whole_values({key: listed[key] for key in names}, env_directories, env_flags) | dict(os.environ)
-        for source in from_variables:
-            if source["environment"] in variables:
-                source["content"] = variables[source["environment"]]
-    project = Project(document["name"], document, files, inactive, included)
     _check_restart_policies(project)
     _check_cycles(project)
     return project
 
 
-def _whole_values(first_lines: dict[str, str], directories: Sequence[Path], env_flags: Sequence[str]) -> dict[str, str]:
-    """Complete the values of env files' variables. The first directory whose .env file sets a variable wins.
+def _read(compose: _runner.DockerCompose, profiles: Sequence[str], named: Sequence[str]) -> Project:
+    """Check the files, and let docker-compose merge them. Raises ProjectError, and ValueError from the checks."""
+    files = tuple(compose.files) or _default_files()
+    included = tuple(file for file in _limits.check_files(files) if file not in files)
+    for env_file in compose.env_files or _default_env_files(files):
+        _warn(_sources.check_env_file(env_file))
+    try:
+        unresolved = compose.config(["*"], ["--no-env-resolution", "--no-consistency"]).get("services") or {}
+        document = compose.config(_enabled_profiles(profiles, named, unresolved), warn=True)
+    except _runner.ComposeError as error:
+        _sources.check_syntax((*files, *included))  # our syntax errors are more helpful than docker-compose's
+        raise ProjectError(_with_unknown_key(str(error), (*reversed(files), *included))) from None
+    active = document.get("services") or {}
+    _check_env_files(unresolved[name] for name in active)
+    inactive = {name: service for name, service in unresolved.items() if name not in active}
+    return Project(document["name"], document, files, inactive, included)
 
-    `config --environment` does not show where a value of several lines ends, so docker-compose expands each variable.
-    """
-    # The "=" tells an empty variable from one that is not set.
-    templates = {name: f"${{{name}+=}}${{{name}-}}" for name in first_lines if name.isascii() and name.isidentifier()}
-    if not templates:
-        return first_lines
-    stdin, values = json.dumps({"services": {}, "x-values": templates}), dict(first_lines)
-    for directory in dict.fromkeys(reversed(directories)):
-        flags = (*env_flags, "--project-directory", str(directory), "--project-name", "values", "--file", "-")
-        output = _run_compose(*flags, "config", "--format", "json", stdin=stdin, quiet=True)
-        for name, value in _unescaped(json.loads(output))["x-values"].items():
-            if value.startswith(f"={first_lines[name]}"):
-                values[name] = value[1:]
-    return values
+
+def _enabled_profiles(profiles: Sequence[str], named: Sequence[str], services: dict[str, Any]) -> list[str]:
+    """Add the profiles of the services that the command line names."""
+    implied = [profile for name in named for profile in services.get(name, {}).get("profiles", ())]
+    if implied and not profiles:  # --profile overrides COMPOSE_PROFILES, so pass those profiles too
+        profiles = os.environ.get("COMPOSE_PROFILES", "").replace(",", " ").split()
+    return [*profiles, *implied]
+
+
+def _fill_from_variables(project: Project, compose: _runner.DockerCompose) -> None:
+    """Set the `content` of the secrets and configs that come from a variable. docker-compose prints only its name."""
+    secrets = project.document.get("secrets") or {}
+    configs = project.document.get("configs") or {}
+    sources = [source for source in (*secrets.values(), *configs.values()) if "environment" in source]
+    values = compose.variables([source["environment"] for source in sources], project.files)
+    for source in sources:
+        if source["environment"] in values:
+            source["content"] = values[source["environment"]]
 
 
 def _with_unknown_key(message: str, files: Sequence[Path]) -> str:
@@ -187,8 +181,12 @@ def _with_unknown_key(message: str, files: Sequence[Path]) -> str:
     unknown = re.search(r"(?<!\S)(\S+) false schema", message)
     if unknown is None:
         return message
-    path = unknown[1].split(".")
-    return ": ".join(filter(None, (_sources.locate(files, path), f"unknown key {unknown[1]}: check its spelling")))
+    location = _sources.KeyLocator(files).locate(unknown[1].split("."))
+    return _at(location, f"unknown key {unknown[1]}: check its spelling")
+
+
+def _at(location: str, message: str) -> str:
+    return f"{location}: {message}" if location else message
 
 
 def _check_restart_policies(project: Project) -> None:
@@ -202,7 +200,7 @@ def _check_restart_policies(project: Project) -> None:
             if value and not re.fullmatch(valid, value):
                 choices = valid.partition("(")[0].replace("|", ", ")
                 problem = f"services.{name}.{'.'.join(path)}: {value!r} is not one of {choices}"
-                raise ProjectError(": ".join(filter(None, (project.line("services", name, *path), problem))))
+                raise ProjectError(_at(project.line("services", name, *path), problem))
 
 
 def _check_cycles(project: Project) -> None:
@@ -211,26 +209,6 @@ def _check_cycles(project: Project) -> None:
         graphlib.TopologicalSorter({name: project.dependencies(name) for name in project.services}).prepare()
     except graphlib.CycleError as error:
         raise ProjectError(f"dependency cycle detected: {' -> '.join(error.args[1])}") from None
-
-
-def _read(
-    run: Callable[..., str], profiles: Sequence[str], named: Sequence[str]
-) -> tuple[dict[str, Any], dict[str, Any]]:
-    """The project's document, and its inactive services. Raises ProjectError, and ValueError for a bad env file."""
-
-    def config(enabled: Iterable[str], *options: str) -> dict[str, Any]:
-        flags = (word for profile in enabled for word in ("--profile", profile))
-        output = run(*flags, "config", "--format", "json", *options, quiet=bool(options))
-        return dict(_unescaped(json.loads(output)))
-
-    unresolved = config(["*"], "--no-env-resolution", "--no-consistency").get("services") or {}
-    implied = [profile for name in named for profile in unresolved.get(name, {}).get("profiles", ())]
-    if implied and not profiles:  # --profile overrides COMPOSE_PROFILES, so pass those profiles too
-        profiles = os.environ.get("COMPOSE_PROFILES", "").replace(",", " ").split()
-    document = config((*profiles, *implied))
-    active = document.get("services") or {}
-    _check_env_files(unresolved[name] for name in active)
-    return document, {name: service for name, service in unresolved.items() if name not in active}
 
 
 def _check_env_files(services: Iterable[dict[str, Any]]) -> None:
@@ -248,32 +226,9 @@ def _warn(warnings: Iterable[str]) -> None:
         print(f"Warning: {terminal.printable(warning)}", file=sys.stderr)
 
 
-def _run_compose(*words: str, stdin: str, quiet: bool = False) -> str:
-    """Run docker-compose and return its output. With `quiet`, drop its warnings. Raises ProjectError."""
-    try:
-        pipe = subprocess.PIPE
-        with subprocess.Popen(
-            (_program.find(), *words), stdin=pipe, stdout=pipe, stderr=pipe, encoding="utf-8", errors="replace"
-        ) as process:
-            try:
-                _limits.limit_memory(process.pid)
-                output, errors = process.communicate(stdin, timeout=TIMEOUT_S)
-            finally:
-                process.kill()
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise ProjectError(f"cannot run docker-compose: {error}") from None
-    if process.returncode not in (0, 1) and _OUT_OF_MEMORY.search(errors):
-        raise ProjectError(
-            f"reading the Compose files takes more than {_limits.MEMORY_LIMIT >> 20} MiB of memory: look for nested "
-            "YAML aliases and large port ranges, also in the files of `include` and `extends`"
-        )
-    if process.returncode:
-        raise ProjectError(errors.strip() or f"docker-compose exited with code {process.returncode}")
-    if not quiet:
-        # Pass on warnings, such as about unset variables. Those about Swarm say that Docker ignores a key. We apply
-        # most of these keys, and report the others ourselves.
-        sys.stderr.writelines(line for line in errors.splitlines(keepends=True) if not _ABOUT_SWARM.match(line))
-    return output
+def _default_env_files(files: Sequence[Path]) -> list[Path]:
+    from_variable = [Path(file) for file in os.environ.get("COMPOSE_ENV_FILES", "").split(",") if file]
+    return from_variable or [file.parent / ".env" for file in files[:1]]
 
 
 def _default_files() -> tuple[Path, ...]:
@@ -290,18 +245,6 @@ def _default_files() -> tuple[Path, ...]:
                 )
                 return (directory / name, *(file for file in override if file.exists()))
     return ()
-
-
-def _unescaped(value: Any) -> Any:
-    """Undo the escaping of strings: docker-compose doubles each $, so that its output can be read again."""
-    match value:
-        case str():
-            return value.replace("$$", "$")
-        case dict():
-            return {key: _unescaped(item) for key, item in value.items()}
-        case list():
-            return [_unescaped(item) for item in value]
-    return value
 
 
 __getattr__ = renamed_names(__name__, USUAL="DEFAULT_FILE_NAMES")

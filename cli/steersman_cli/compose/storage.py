@@ -81,6 +81,7 @@ class Storage:
         self._known = known or _claims.Claims(project.get("name", ""))
         self._directory = directory or Path.cwd()
         self._bind_claims: dict[str, str] = {}  # by source directory
+        self._added_claims: set[str] = set()
         self._project = project
         self._labelled = labelled
         self._local = local
@@ -117,8 +118,8 @@ class Storage:
         """Add the claim of a volume, and return its name."""
         name = self._known.choose(volume, preferred)
         claim = self._labelled("v1", "PersistentVolumeClaim", name)
-        is_new = all(other["metadata"]["name"] != name or other["kind"] != claim["kind"] for other in self.objects)
-        if is_new and not self._known.is_handmade(name):
+        if name not in self._added_claims and not self._known.is_handmade(name):
+            self._added_claims.add(name)
             self._known.complete(claim, volume, size)
             claim["metadata"]["annotations"] |= annotations
             self.objects.append(claim)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from steersman_cli.compose import _limits, project
+from steersman_cli.compose import _limits, _program, project
 
 ALIASES = "x-0: &a0 [x]\n" + "".join(f"x-{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]\n" for n in range(1, 12))
 
@@ -84,6 +84,6 @@ def test_a_file_that_only_docker_compose_finds_cannot_exhaust_the_memory(
 def test_each_way_to_die_at_the_memory_limit_is_explained(tmp_path, monkeypatch, last_words) -> None:
     (program := tmp_path / "docker-compose").write_text(f"#!/bin/sh\necho '{last_words}' >&2; exit 2\n")
     program.chmod(0o755)
-    monkeypatch.setattr(project._program, "find", lambda: program)
+    monkeypatch.setattr(_program, "find", lambda: program)
     with pytest.raises(project.ProjectError, match="MiB of memory"):
         load(tmp_path, "services: {}")

@@ -60,6 +60,28 @@ def test_a_secret_from_an_env_file_keeps_all_its_lines(folder, monkeypatch, dire
     assert load(**options).document["secrets"]["p"]["content"] == key
 
 
+@pytest.mark.parametrize("variable", ["tls.key", "tls-key"])
+def test_a_secret_keeps_all_its_lines_whatever_its_variable_is_called(folder, variable):
+    services = "services: {a: {image: a, secrets: [p]}}"
+    (folder / "compose.yaml").write_text(f"{services}\nsecrets: {{p: {{environment: {variable}}}}}\n")
+    (folder / ".env").write_text(f"{variable}='one\ntwo=2'\n")
+    assert load().document["secrets"]["p"]["content"] == "one\ntwo=2"
+
+
+def test_a_config_keeps_all_its_lines_if_the_env_file_names_the_compose_file(folder):
+    (folder / "sub").mkdir()
+    (folder / ".env").write_text("COMPOSE_FILE=sub/stack.yaml\n")
+    (folder / "sub/stack.yaml").write_text("services: {a: {image: a, configs: [c]}}\nconfigs: {c: {environment: C}}\n")
+    (folder / "sub/.env").write_text("C='one\ntwo'\n")
+    assert load().document["configs"]["c"]["content"] == "one\ntwo"
+
+
+def test_a_line_of_another_value_does_not_set_a_secret(folder):
+    (folder / "compose.yaml").write_text("services: {a: {image: a, secrets: [p]}}\nsecrets: {p: {environment: P}}\n")
+    (folder / ".env").write_text("OTHER='one\nP=two'\n")
+    assert "content" not in load().document["secrets"]["p"]
+
+
 def test_a_bad_file_is_refused_with_its_place(folder):
     (folder / "compose.yaml").write_text("services:\n  web: [\n")
     with pytest.raises(ProjectError, match="yaml"):
