@@ -166,6 +166,10 @@ class Helm:
         words = command_line({"max_col_width": UNLIMITED}, chart)
         return reports.dependency_rows(self.process.query("dependency", "list", *words))
 
+    def check_repository(self, entry: Entry) -> None:
+        """Download a repository's index into Helm's cache."""
+        self._with_repositories([entry]).query("repo", "update")
+
     def pass_through(self, words: Sequence[str]) -> None:
         """Run a command line as it is, after refreshing the repositories that it uses."""
         searches = list(words[:2]) == ["search", "repo"]

@@ -75,16 +75,16 @@ class HelmProcess:
     def _started(
         self, words: Sequence[str], stdin: int | None = None, stdout: int | None = None, stderr: int | None = None
     ) -> Iterator[subprocess.Popen[bytes]]:
-        # HELM_KUBECONTEXT, HELM_KUBEAPISERVER and the like would select another cluster or user.
+        # HELM_KUBECONTEXT, HELM_KUBEAPISERVER and the like are already part of the kubeconfig.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("HELM_KUBE")}
         with ExitStack() as files:
             # Flags survive a wrapper that resets the environment. An unreadable --kubeconfig is also an error, while
             # with an unreadable $KUBECONFIG, Helm would try localhost:8080 or the cluster that it runs in.
-            kubeconfig = files.enter_context(_private_file(self.kubeconfig or NO_CLUSTER))
+            kubeconfig = files.enter_context(private_file(self.kubeconfig or NO_CLUSTER))
             words = [f"--kubeconfig={kubeconfig}", f"--namespace={self.namespace}", *words]
             environment |= {"KUBECONFIG": kubeconfig, "HELM_NAMESPACE": self.namespace}  # for plug-ins
             if self.repositories is not None:
-                environment["HELM_REPOSITORY_CONFIG"] = files.enter_context(_private_file(self.repositories))
+                environment["HELM_REPOSITORY_CONFIG"] = files.enter_context(private_file(self.repositories))
             if self.indexes:
                 cache = environment["HELM_REPOSITORY_CACHE"] = files.enter_context(tempfile.TemporaryDirectory())
                 for name, index in self.indexes.items():
@@ -107,7 +107,7 @@ class HelmProcess:
 
 
 @contextmanager
-def _private_file(content: str) -> Iterator[str]:
+def private_file(content: str) -> Iterator[str]:
     """Yield a path for child processes. On Linux the file is in memory, so even SIGKILL leaves no credentials behind."""
     if hasattr(os, "memfd_create"):
         with os.fdopen(os.memfd_create("helm"), "wb", buffering=0) as file:

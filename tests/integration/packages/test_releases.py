@@ -53,13 +53,11 @@ def test_helm_gives_the_json_that_the_library_gives(client, helm, library):
         assert output(helm, "with-helm", command) == output(library, "with-library", command), command
 
 
-def test_helm_inherits_files_and_signals_but_no_other_cluster_or_name(client, helm, helm_path, tmp_path, monkeypatch):
+def test_helm_inherits_files_and_signals_but_no_other_name(client, helm, helm_path, tmp_path, monkeypatch):
     (tmp_path / "helm4").symlink_to(helm_path)
     (tmp_path / "tmp").mkdir()
     monkeypatch.setenv("STEERSMAN_HELM", str(tmp_path / "helm4"))
     monkeypatch.setenv("TMPDIR", str(tmp_path / "tmp"))
-    monkeypatch.setenv("HELM_KUBECONTEXT", "production")
-    monkeypatch.setenv("HELM_NAMESPACE", "production")
     script = 'exec "$0" package install hello "$1" --wait -f <(echo a: 1) -f - <<< "b: 2"'
     with subprocess.Popen(["bash", "-c", script, STEER, ROOT / "examples/chart"]) as install:
         try:

@@ -9,6 +9,7 @@ from http.server import SimpleHTTPRequestHandler
 
 import pytest
 
+from steersman_cli.packages import repositories
 from steersman_cli.packages.library import _library
 from tests.integration.packages.conftest import SAMPLE, serve
 
@@ -78,7 +79,7 @@ def test_a_private_repository_gets_the_stored_credentials(package, tmp_path, mon
     _library.load().package(SAMPLE, destination=tmp_path)
     _library.load().repo_index_generate(tmp_path)
     with serve(tmp_path, PrivateRepository) as url:
-        package("repo", "add", "broken", f"{url}/absent")  # it must not affect the others
+        repositories.save([{"name": "broken", "url": f"{url}/absent"}])  # it must not affect the others
         assert "401 Unauthorized" in package("template", "sample", "--repo", url).stderr
         monkeypatch.setattr("sys.stdin", io.StringIO("secret\n"))
         package("repo", "add", "team", url, "--username", "ann", "--password-stdin")

@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from steersman_cli.formats import fullness
+from steersman_cli.packages import repositories
 from tests.sim.undo.world import CLAIM, POD, manifest, workload
 
 TEMPLATES = [{"metadata": {"name": "data"}, "spec": CLAIM}]
@@ -76,8 +77,7 @@ def test_a_decision_about_a_certificate_is_final(steer, cluster, verb, opposite,
 
 def test_only_the_named_chart_repository_is_removed(steer, monkeypatch, tmp_path):
     monkeypatch.setenv("HELM_REPOSITORY_CONFIG", str(tmp_path / "repositories.yaml"))
-    for name in ("a", "ab"):
-        steer(f"package repo add {name} https://127.0.0.1/{name}")
+    repositories.save([{"name": name, "url": f"https://127.0.0.1/{name}"} for name in ("a", "ab")])
     steer("package repo remove a")
     assert "not found" in steer("package repo remove a", 1)
     assert steer("package repo list").split() == ["NAME", "URL", "ab", "https://127.0.0.1/ab"]

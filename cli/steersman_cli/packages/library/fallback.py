@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields
@@ -15,6 +16,7 @@ from steersman_cli.packages.charts import ChartError, Values
 from steersman_cli.packages.helm import ACCESS_FLAGS, Flags, Release
 from steersman_cli.packages.library import _actions, _library, _manifests, _sources
 from steersman_cli.packages.library._values import ValueFlags, requested_values
+from steersman_cli.packages.repositories import Entry
 
 # Helm's flags for which the library has another name.
 OPTION_NAMES: Final = {
@@ -130,6 +132,14 @@ class Library:
             _sources.download_dependencies(Path(chart), action, **flags)
         with _library.errors() as library:
             return library.dependency_list(chart)
+
+    def check_repository(self, entry: Entry) -> None:
+        if any(key in entry for key in ("caFile", "certFile", "keyFile")):
+            print(f"Warning: {entry['url']} is not checked, because that needs the helm program", file=sys.stderr)
+            return
+        access = {key: entry[key] for key in ("username", "password", "insecure_skip_tls_verify") if key in entry}
+        with _library.errors() as library:
+            library.repo_index(entry["url"], **access)
 
 
 def _row(release: Release) -> Release:

@@ -9,6 +9,7 @@ import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig
+from steersman_cli.commands.apps.package import environment
 from steersman_cli.framework.session import Session
 from steersman_cli.packages import program
 from steersman_cli.packages.helm import Helm
@@ -36,7 +37,9 @@ def pass_through(session: Session, words: Sequence[str]) -> None:
 
 def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:
     """Return the namespace, and the content of a kubeconfig."""
+    environment.apply_namespace(session)
     try:
+        environment.apply_cluster(session)
         cluster = configuration.load(session.config, session.cluster)
         document = kubeconfig.document(cluster)
     except configuration.ConfigError:

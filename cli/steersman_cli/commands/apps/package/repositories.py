@@ -7,10 +7,13 @@ from typing import Any
 
 import click
 
+from steersman_cli.commands.apps.package.connection import connect
 from steersman_cli.commands.apps.package.options import access_options
 from steersman_cli.commands.apps.package.passthrough import HelmGroup
 from steersman_cli.framework.output import json_option, print_data, print_line, print_rows
+from steersman_cli.framework.session import Session
 from steersman_cli.packages import repositories
+from steersman_cli.packages.charts import ChartError
 from steersman_cli.packages.helm import ACCESS_FLAGS
 
 
@@ -32,7 +35,8 @@ def repo() -> None:
 @access_options
 @click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
 @click.option("--force-update", is_flag=True, hidden=True, expose_value=False, help="Accepted for Helm's sake.")
-def add_repository(name: str, url: str, password_stdin: bool, **access: Any) -> None:
+@click.pass_obj
+def add_repository(session: Session, /, name: str, url: str, password_stdin: bool, **access: Any) -> None:
     """Add a chart repository, or replace the repository of that name.
 
     \b
@@ -44,13 +48,21 @@ def add_repository(name: str, url: str, password_stdin: bool, **access: Any) -> 
             f"{url} is not a repository URL: it must start with https:// or http://. Charts at oci:// URLs can "
             "be installed without adding a repository"
         )
-    others = [entry for entry in repositories.repositories() if entry["name"] != name]
+    if "/" in name:
+        raise click.ClickException(f"a repository's name cannot contain a slash: choose another name than {name}")
     if password_stdin:
         access["password"] = sys.stdin.read().rstrip("\r\n")
     elif access["username"] and not access["password"]:
         access["password"] = click.prompt("Password", hide_input=True, err=True)
     settings = {key: access[option] for key, option in ACCESS_FLAGS.items() if access[option]}
-    repositories.save([*others, {"name": name, "url": url, **settings}])
+    added = {"name": name, "url": url, **settings}
+    helm = connect(session, needs_cluster=False)
+    try:
+        helm.check_repository(added)
+    except ChartError as error:
+        raise click.ClickException(f"{url} is not a valid chart repository or cannot be reached: {error}") from None
+    others = [entry for entry in repositories.repositories() if entry["name"] != name]
+    repositories.save([*others, added])
     print_line(f"repository/{name} added")
 
 
