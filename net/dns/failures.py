@@ -19,6 +19,7 @@ from net.dns.messages import HEADER
 from net.dns.records import SERVFAIL, A
 
 REPORT_PREFIX: Final = b"\0\0failed lookups "  # an older server rejects this as a malformed query
+INSPECTION_ID: Final = 0x5354  # the ID of the queries that the agent sends in a pod's name, which are not recorded
 MAX_CLIENTS: Final = 256
 RESPONSES_PER_CLIENT: Final = 64  # a failed lookup takes about 8: two types for each search domain
 QUESTION_END: Final = HEADER + 260  # the offset at which the longest possible question ends
@@ -45,6 +46,8 @@ class RecentResponses:
         self._clients: dict[str, deque[tuple[float, bytes]]] = {}
 
     def record(self, client: str, response: bytes, now: float) -> None:
+        if int.from_bytes(response[:2]) == INSPECTION_ID:
+            return
         responses = self._clients.get(client)
         if responses is None:
             if len(self._clients) >= MAX_CLIENTS:

@@ -11,8 +11,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from dnslib import QTYPE, DNSError, DNSRecord
+from dnslib import QTYPE, DNSError, DNSHeader, DNSQuestion, DNSRecord
 
+from net.dns.failures import INSPECTION_ID
 from net.dns.resolvconf import parse_resolv_conf
 from node.pods.host import ClusterFacts
 from steersman_common.network.ipfamilies import family_of
@@ -64,7 +65,7 @@ def _read(path: Path) -> str:
 def _query(nameserver: str, name: str, kind: str) -> tuple[str, ...] | None:
     """The A or AAAA records of a name. None: the server does not respond."""
     try:
-        query = DNSRecord.question(name, kind).pack()
+        query = DNSRecord(DNSHeader(id=INSPECTION_ID, rd=1), q=DNSQuestion(name, getattr(QTYPE, kind))).pack()
     except (DNSError, UnicodeError):
         return ()
     with socket.socket(family_of(nameserver).socket_family, socket.SOCK_DGRAM) as sock:

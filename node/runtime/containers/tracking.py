@@ -33,6 +33,7 @@ from node.runtime.interface import Container, Exit, Exited, NotFound, RuntimeEve
 from node.runtime.oci.cgroups import Cgroups, container_path
 from node.runtime.stdio.logs import LogWriter
 from steersman.clock import Clock
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from steersman_common.process.logs import fields
 
 log = logging.getLogger("node.runtime.containers.tracking")
@@ -179,16 +180,18 @@ class Containers:
     async def _finish(self, entry: Entry, code: int, at: dt.datetime, unknown: str) -> None:
         container = entry.container
         path = container_path(self._cgroup_parent, container.key.pod_uid, container.id)
+        message = unknown
         if unknown:
             reason = "ContainerStatusUnknown"
         elif code != 0 and self._cgroups.oom_kills(path):
             reason = "OOMKilled"
+            message = NODE_OUT_OF_MEMORY if self._cgroups.stayed_below_limits(path) else ""
         else:
             reason = "Error" if code else "Completed"
-        exit_ = Exit(code, reason, at, unknown)
+        exit_ = Exit(code, reason, at, message)
         home = self.homes / container.id
         try:
-            records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": unknown})
+            records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": message})
         except OSError as error:  # the exit status is then lost if the agent restarts
             log.warning("cannot save the container's exit record %s", fields(container=container.id, why=str(error)))
         if entry.execs:

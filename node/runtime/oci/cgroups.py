@@ -20,6 +20,7 @@ from typing import Any
 from node.runtime.interface import Resources
 from steersman.clock import Clock
 
+NEAR_LIMIT = 0.9  # a refused allocation does not count, so the peak of a cgroup can stay a little below its limit
 ROOT = Path("/sys/fs/cgroup")
 CPU_PERIOD_US = 100_000  # the kernel's default quota period; a shorter one throttles more evenly but costs more
 # The controllers that limit pods. A cgroup with processes refuses memory, so that comes first. The cgroup would accept
@@ -231,9 +232,22 @@ class Cgroups:
         return max(0, int(usage) - _keyed(self._file("memory", path, "memory.stat"), inactive)) if usage else None
 
     def oom_kills(self, path: str) -> int:
-        """How many processes the kernel killed because the cgroup reached its memory limit."""
+        """How many processes the kernel killed in a cgroup, at a memory limit or because the node had no memory."""
         name = "memory.events" if self.version == 2 else "memory.oom_control"
         return _keyed(self._file("memory", path, name), "oom_kill")
+
+    def stayed_below_limits(self, path: str) -> bool:
+        """Whether it is certain that neither a container's cgroup nor its pod's has run out of its own memory."""
+        pod = path.rpartition("/")[0]
+        if self.version == 2:  # a pod's events include those of its containers
+            events = self._file("memory", pod, "memory.events")
+            return bool(events) and not _keyed(events, "oom")
+        return self._peak_is_below_limit(path) and self._peak_is_below_limit(pod)
+
+    def _peak_is_below_limit(self, path: str) -> bool:
+        peak = self._file("memory", path, "memory.max_usage_in_bytes")
+        limit = self._file("memory", path, "memory.limit_in_bytes")
+        return bool(peak and limit) and int(peak) < NEAR_LIMIT * int(limit)
 
     def remove(self, path: str) -> None:
         """Remove a cgroup and its descendants from every tree. Cgroups that contain processes cannot be removed.

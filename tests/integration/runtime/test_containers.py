@@ -160,7 +160,7 @@ async def test_limits_reach_the_cgroup_and_usage_is_read(bench):
 
 async def test_an_out_of_memory_kill_is_named(bench):
     container = await bench.ended("sh", "-c", "tail /dev/zero", resources=Resources(memory_limit=16 << 20))
-    assert (container.exit.code, container.exit.reason) == (137, "OOMKilled")
+    assert (container.exit.code, container.exit.reason, container.exit.message) == (137, "OOMKilled", "")
 
 
 async def test_a_privileged_container_may_what_the_agent_may(bench, registry):

@@ -2,11 +2,13 @@
 
 import asyncio
 import socket
+from unittest.mock import MagicMock
 
 import msgspec
 from dnslib import DNSRecord
 
-from net.dns.failures import REPORT_PREFIX, ReportRequest, count_lookups
+from net.dns.failures import REPORT_PREFIX, RecentResponses, ReportRequest, count_lookups
+from node.inspection import names
 from tests.support.patience import PATIENCE_S
 from tests.unit.net.dns.conftest import make_server
 
@@ -44,3 +46,21 @@ async def test_only_the_host_learns_of_failures_and_search_domains_cause_none(mo
             await asyncio.to_thread(look_up_and_ask, datagrams.getsockname())
         finally:
             await server.stop()
+
+
+def test_the_lookups_of_steer_why_do_not_count_as_the_pods(monkeypatch):
+    server, _ = make_server()
+    recent = RecentResponses()
+    channel = MagicMock()
+    channel.__enter__.return_value = channel
+
+    def answer(query):
+        channel.recv.return_value = server.respond(bytes(query), stream=False)
+        recent.record(POD, channel.recv.return_value, now=0)
+
+    channel.send.side_effect = answer
+    monkeypatch.setattr(socket, "socket", lambda *_: channel)
+    assert names._query("127.0.0.1", "web.default.svc.cluster.local", "A") == ("10.96.0.7",)
+    assert names._query("127.0.0.1", "wbe.default.svc.cluster.local", "A") == ()
+    for services in (True, False):
+        assert recent.report(msgspec.json.encode(ReportRequest(POD, 60, SEARCHES, services)), now=1) == b"{}"

@@ -107,3 +107,19 @@ def test_without_the_memory_controller_only_memory_limits_fail(tmp_path):
     for attempt in (trees.create, trees.change):
         with pytest.raises(OSError, match="cgroup_enable=memory"):
             attempt("/p/podu", Resources(memory_limit=1 << 20))
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"), [("oom 0\noom_kill 1\n", True), ("oom 1\noom_kill 1\n", False), ("", False)]
+)
+def test_v2_tells_a_kill_below_the_limits(v2, tmp_path, events, expected):
+    (tmp_path / "parent/poduid/memory.events").write_text(events)
+    assert v2.stayed_below_limits("/parent/poduid/c1") is expected
+
+
+@pytest.mark.parametrize(("container", "pod", "expected"), [(500, 500, True), (1000, 500, False), (500, 1000, False)])
+def test_v1_tells_a_kill_below_the_limits(v1, tmp_path, container, pod, expected):
+    for path, peak in (("poduid/c1", container), ("poduid", pod)):
+        (tmp_path / "memory/parent" / path / "memory.max_usage_in_bytes").write_text(f"{peak}\n")
+        (tmp_path / "memory/parent" / path / "memory.limit_in_bytes").write_text("1000\n")
+    assert v1.stayed_below_limits("/parent/poduid/c1") is expected
