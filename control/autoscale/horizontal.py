@@ -14,7 +14,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
-from control.autoscale import steps
 from control.autoscale.behaviour import (
     DEFAULT_DOWN,
     DEFAULT_UP,
@@ -248,7 +247,7 @@ def _rescale_condition(replicas: int) -> Condition:
 
 def _inactive(problems: Sequence[Problem]) -> tuple[str, str]:
     reason, message = problems[0][:2] if problems else ("FailedGetMetrics", "the autoscaler has no metrics")
-    return reason, steps.NO_REPLICA_COUNT + message
+    return reason, f"the HPA was unable to compute the replica count: {message}"
 
 
 def _updated_history(

@@ -13,24 +13,6 @@ from control.autoscale.replicas import UnusableMetricError
 
 CONDITION: Final = "PrometheusMetricsAvailable"
 SCRAPE: Final = "prometheus.io/scrape"  # the annotation that asks for a scrape
-NO_REPLICA_COUNT: Final = "the HPA was unable to compute the replica count: "
-_SEPARATOR: Final = ": "
-
-
-def metric_error(message: str) -> str:
-    """Return the error in the message of ScalingActive. Kubernetes has no field for it, and fixes the words before it."""
-    return message.removeprefix(NO_REPLICA_COUNT)
-
-
-def unreachable_message(summary: str, error: str) -> str:
-    """Build the message of `Step.UNREACHABLE`. A condition has no other field that could hold the error."""
-    return f"{summary}{_SEPARATOR}{error}"
-
-
-def unreachable_parts(message: str) -> tuple[str, str]:
-    """The inverse of `unreachable_message`."""
-    summary, _, error = message.partition(_SEPARATOR)
-    return summary, error
 
 
 class Step(StrEnum):

@@ -8,15 +8,26 @@ from steersman.types import KubeObject
 
 
 class Ref(NamedTuple):
-    """Refers to an object, which may not exist. A cluster-scoped object has no namespace."""
+    """Refers to an object, which may not exist. A cluster-scoped object has no namespace.
+
+    Only a third party's kind has a `group`, because it may have the name of another kind.
+    """
 
     kind: str
     namespace: str
     name: str
+    group: str = ""
+
+    @classmethod
+    def to(cls, api_version: str, kind: str, namespace: str, name: str) -> Ref:
+        """Refer to an object whose kind may be a custom one."""
+        group = api_version.rpartition("/")[0]
+        is_kubernetes = "." not in group or group.endswith(".k8s.io")
+        return cls(kind, namespace, name, "" if is_kubernetes else group)
 
     @classmethod
     def of(cls, obj: KubeObject) -> Ref:
-        return cls(obj.KIND, obj.namespace, obj.name)
+        return cls.to(obj.API_VERSION, obj.KIND, obj.namespace, obj.name)
 
     @classmethod
     def node(cls, name: str) -> Ref:

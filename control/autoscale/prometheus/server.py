@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from control.autoscale.prometheus import promql
-from control.autoscale.steps import Step, StepError, unreachable_message
+from control.autoscale.steps import Step, StepError
 from steersman_common.prometheusconnection import Connection
 
 QUERY_ROUTE: Final = "/api/v1/query"
@@ -57,7 +57,7 @@ class Server:
         try:
             status, body = await self.fetch(self.connection, route, parameters)
         except (OSError, TimeoutError) as error:
-            message = unreachable_message(f"cannot query {server}", str(error) or "timed out")
+            message = f"cannot query {server}: {str(error) or 'timed out'}"
             raise StepError(Step.UNREACHABLE, message) from None
         if status in (401, 403):
             raise StepError(Step.UNREACHABLE, f"{server} refuses the login (status {status})")

@@ -8,7 +8,7 @@ from msgspec import UNSET
 
 from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, fine, waiting, wrong
-from steersman.types import Pod
+from steersman.types import Event, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, Probe
 from steersman_common.pods.containeroptions import valid_options_of
 
@@ -63,7 +63,7 @@ def is_in_crash_loop(pod: Pod, status: ContainerStatus, cluster: Cluster) -> boo
         return False
     if last_run.reason == "OOMKilled" or last_run.exit_code not in SHUTDOWN_CODES:
         return True
-    return _was_killed_by_probe(pod, status, last_run, cluster)
+    return probe_kill(pod, status, last_run, cluster) is not None
 
 
 def _of_terminated(
@@ -83,7 +83,7 @@ def _of_terminated(
 def _of_restarting(pod: Pod, status: ContainerStatus, run: ContainerStateTerminated, cluster: Cluster) -> Health:
     """Judge a container between two runs. A worker may do its work, exit, and rely on being restarted."""
     has_worked = not run.exit_code and _duration_s(run) >= STABLE_AFTER_S
-    if has_worked and not _was_killed_by_probe(pod, status, run, cluster):
+    if has_worked and probe_kill(pod, status, run, cluster) is None:
         return fine(Reason.STOPPED, f"container {status.name} has done its work, and will be restarted")
     return _crashing(status, run)
 
@@ -100,12 +100,15 @@ def _duration_s(run: ContainerStateTerminated) -> float:
     return (finished - started).total_seconds() if started and finished else 0.0
 
 
-def _was_killed_by_probe(pod: Pod, status: ContainerStatus, run: ContainerStateTerminated, cluster: Cluster) -> bool:
-    started = time_of(run.started_at)
-    for event in cluster.objects.events(pod.uid, pod.namespace):
+def probe_kill(
+    pod: Pod, status: ContainerStatus, run: ContainerStateTerminated | None, cluster: Cluster
+) -> Event | None:
+    """Return the event with which a failed probe ended a run. One about an earlier run does not count."""
+    started = time_of(run.started_at) if run is not None else None
+    for event in reversed(cluster.objects.events(pod.uid, pod.namespace)):
         is_own = event.involved_object.field_path.endswith(f"{{{status.name}}}")
         if is_own and event.reason == "Killing" and "probe" in event.message:  # the kubelet's wording
             killed = time_of(event.last_timestamp)
             if not (started and killed) or (started - killed).total_seconds() < EVENT_DELAY_S:
-                return True
-    return False
+                return event
+    return None

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import logging
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from control.insight.health import autoscalers, claims, conventions, nodes, pods, services, workloads
-from control.insight.health.cluster import Cluster
+from control.insight.health.cluster import Cluster, time_of
 from control.insight.health.result import HEALTHY, Health, Reason, State, unknown, waiting, wrong
 from control.insight.ref import Ref
 from control.registry import Resource
 from steersman import types
+from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types import KubeObject
 from steersman.types.autoscaling import HorizontalPodAutoscaler
@@ -46,6 +48,7 @@ CONVENTIONAL_KINDS: Final = (
     "ServiceCIDR",
 )
 COLLECTOR_FINALIZERS: Final = ("foregroundDeletion", "orphan")
+FINALIZER_S: Final = 60  # most controllers clean up within seconds. A longer wait delays the report of a missing one.
 _VIEWS: Final = {(view.API_VERSION, view.KIND): view for view in RULES}
 
 
@@ -60,7 +63,7 @@ def health_of(resource: Resource, document: Document, cluster: Cluster) -> Healt
         health = services.of_webhooks(document, cluster)
     else:
         health = HEALTHY
-    return _with_deletion(PartialObject.from_dict(document).metadata, health)
+    return _with_deletion(PartialObject.from_dict(document).metadata, health, cluster)
 
 
 def is_conventional(resource: Resource) -> bool:
@@ -92,7 +95,7 @@ def survey(resource: Resource, namespace: str, cluster: Cluster) -> Iterator[tup
         return
     for document in cluster.objects.list(f"{resource.api_version}/{resource.kind}", namespace):
         metadata = document["metadata"]
-        identity = Ref(resource.kind, metadata.get("namespace", ""), metadata["name"])
+        identity = Ref.to(resource.api_version, resource.kind, metadata.get("namespace", ""), metadata["name"])
         yield identity, _guarded(identity, health_of, resource, document, cluster)
 
 
@@ -106,18 +109,27 @@ def _guarded(subject: Ref, judge: Callable[..., Health], *arguments: object) -> 
 
 
 def _of_view(obj: KubeObject, cluster: Cluster) -> Health:
-    health = _with_deletion(obj.metadata, RULES[type(obj)](obj, cluster))
+    health = _with_deletion(obj.metadata, RULES[type(obj)](obj, cluster), cluster)
     is_part = isinstance(obj, types.Job | types.ReplicaSet) and obj.metadata.controller is not None
     if is_part and health.state is not State.FINE and health.origin is None:
         return health._replace(origin=pods.workload_of(obj, cluster))
     return health
 
 
-def _with_deletion(metadata: ObjectMeta, health: Health) -> Health:
-    """A terminating object is waiting, unless it depends on a controller that may no longer exist."""
+def _with_deletion(metadata: ObjectMeta, health: Health, cluster: Cluster) -> Health:
+    """A terminating object is waiting, unless it has long depended on a controller that may no longer exist."""
     if metadata.deletion_timestamp is None or health.reason is Reason.NODE_NOT_READY:
         return health
     for name in metadata.finalizers:
-        if name not in COLLECTOR_FINALIZERS and not name.startswith(("kubernetes.io/", "batch.kubernetes.io/")):
+        is_built_in = name in COLLECTOR_FINALIZERS or name.startswith(("kubernetes.io/", "batch.kubernetes.io/"))
+        if not is_built_in and is_overdue(metadata, cluster):
             return wrong(Reason.TERMINATING, f"its finalizer {name} has not been removed")
     return waiting(Reason.TERMINATING, "it is terminating")
+
+
+def is_overdue(metadata: ObjectMeta, cluster: Cluster) -> bool:
+    """Whether the controllers of a terminating object have had enough time to remove their finalizers."""
+    deadline = time_of(metadata.deletion_timestamp)  # the end of the grace period, which may be in the future
+    grace_s = metadata.deletion_grace_period_seconds or 0
+    requested = rfc3339(deadline - dt.timedelta(seconds=grace_s)) if deadline else None
+    return cluster.has_passed(grace_s + FINALIZER_S, requested)

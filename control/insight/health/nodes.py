@@ -11,7 +11,7 @@ from steersman.types import Node
 from steersman.types.meta import Condition
 from steersman_common.nodes.conditionfields import PodNetworkProblem
 
-PRESSURES: Final = ("MemoryPressure", "DiskPressure", "PIDPressure")
+PRESSURES: Final = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 EVACUATION_S: Final = 900  # by default, all pods of a failed node are replaced within this time
 
 
@@ -40,6 +40,11 @@ def _failure(node: Node) -> Condition | None:
     for condition in node.status.conditions:
         if condition.type == "Ready" and condition.status != "True":
             return condition
-        if condition.type in PRESSURES and condition.status == "True":
+        if is_pressure(condition):
             return condition
     return None
+
+
+def is_pressure(condition: Condition) -> bool:
+    """Whether a condition says that its node is low on one of the PRESSURES."""
+    return condition.type in PRESSURES and condition.status == "True"

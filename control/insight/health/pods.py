@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.insight.health import nodes
 from control.insight.health.cluster import Cluster, time_of
@@ -43,7 +43,7 @@ def workload_of(obj: KubeObject, cluster: Cluster) -> Ref:
         if is_of_kind and (parent := cluster.objects.get(kind, obj.namespace, owner.name)):
             owner = parent.metadata.controller or owner
             break
-    return Ref(owner.kind, obj.namespace, owner.name)
+    return Ref.to(owner.api_version, owner.kind, obj.namespace, owner.name)
 
 
 def selects(service: Service, pod: Pod) -> bool:
@@ -147,33 +147,50 @@ def _of_starting(pod: Pod, cluster: Cluster) -> Health:
 
 def _as_standby(pod: Pod, failure: Health, cluster: Cluster) -> Health:
     """Judge a pod that fails its readiness probe. It may do so by design, as long as its Service answers."""
-    if not _has_active_peer(pod, cluster):
+    if active_peer(pod, cluster) is None:
         return failure
-    probes = (container.readiness_probe for container in pod.spec.containers)
-    if any(ROLE.search(str(probe.to_dict())) for probe in probes if probe is not None):
+    if probes_role(pod):
         return fine(Reason.STANDBY, f"{failure.message}, as a standby does, while its Service answers")
     return unknown(Reason.NOT_READY, f"{failure.message}, while its Service answers")
 
 
-def _has_active_peer(pod: Pod, cluster: Cluster) -> bool:
-    """Whether another pod answers for one of the pod's Services. An older version does not count: that is a rollout."""
-    peers: dict[Template, Ref] = {}
+def probes_role(pod: Pod) -> bool:
+    """Whether a pod's readiness probes speak of a role."""
+    probes = (container.readiness_probe for container in pod.spec.containers)
+    return any(ROLE.search(str(probe.to_dict())) for probe in probes if probe is not None)
+
+
+class Peer(NamedTuple):
+    """A ready pod behind one of another pod's Services. A twin has the same template as that pod."""
+
+    service: Service
+    pod: Pod
+    is_twin: bool
+
+
+def active_peer(pod: Pod, cluster: Cluster) -> Peer | None:
+    """Return a pod that answers for one of this pod's Services. An older version does not count: that is a rollout."""
+    peers = []
     for service in cluster.objects.list(Service, pod.namespace):
-        if selects(service, pod):
-            peers |= cluster.shared(_ready_templates, pod.namespace, from_labels(service.spec.selector))
-    if pod.metadata.controller and template_of(pod) in peers:
-        return True
-    return bool(peers) and workload_of(pod, cluster) not in peers.values()
+        if not selects(service, pod):
+            continue
+        ready = cluster.shared(_ready_by_template, pod.namespace, from_labels(service.spec.selector))
+        if pod.metadata.controller and (twin := ready.get(template_of(pod))):
+            return Peer(service, twin, is_twin=True)
+        peers += [Peer(service, other, is_twin=False) for other in ready.values()]
+    workload = workload_of(pod, cluster)
+    if not peers or any(workload_of(peer.pod, cluster) == workload for peer in peers):
+        return None
+    return peers[0]
 
 
-def _ready_templates(namespace: str, selector: Selector, cluster: Cluster) -> dict[Template, Ref]:
-    """Return the templates of the selected pods that are ready, each with its workload."""
-    pods = {
-        template_of(pod): pod
-        for pod in cluster.objects.list(Pod, namespace, selector)
-        if pod.ready and not pod.deleting
-    }
-    return {template: workload_of(pod, cluster) for template, pod in pods.items()}
+def _ready_by_template(namespace: str, selector: Selector, cluster: Cluster) -> dict[Template, Pod]:
+    """Return one ready pod for each template of the selected pods."""
+    ready: dict[Template, Pod] = {}
+    for pod in cluster.objects.list(Pod, namespace, selector):
+        if pod.ready and not pod.deleting:
+            ready.setdefault(template_of(pod), pod)
+    return ready
 
 
 def template_of(pod: Pod) -> Template:

@@ -145,7 +145,7 @@ def _of_operator(service: Service, message: str, cluster: Cluster) -> Health | N
         return None
     if conventions.of_resource(document, cluster, expects_status=False).state is not State.WAITING:
         return None
-    origin = Ref(owner.kind, document["metadata"].get("namespace", ""), owner.name)
+    origin = Ref.to(owner.api_version, owner.kind, document["metadata"].get("namespace", ""), owner.name)
     return Health(State.WAITING, Reason.NO_BACKENDS, message, origin)
 
 
@@ -188,10 +188,13 @@ def _named_hosts(namespace: str, cluster: Cluster) -> set[str]:
 
 
 def _unserved_label_keys(namespace: str, cluster: Cluster) -> set[str]:
-    """Return the label keys of the pods that no Service selects."""
+    return {key for pod in cluster.shared(unserved_pods, namespace) for key in pod.metadata.labels}
+
+
+def unserved_pods(namespace: str, cluster: Cluster) -> list[Pod]:
+    """Return the unfinished pods that no Service with an address selects."""
     served: set[str] = set()
     for service in cluster.objects.list(Service, namespace):
         if service.spec.selector and not service.headless:
             served.update(pod.name for pod in cluster.objects.list(Pod, namespace, from_labels(service.spec.selector)))
-    pods = (pod for pod in cluster.objects.list(Pod, namespace) if not pod.finished and pod.name not in served)
-    return {key for pod in pods for key in pod.metadata.labels}
+    return [pod for pod in cluster.objects.list(Pod, namespace) if not pod.finished and pod.name not in served]

@@ -13,6 +13,7 @@ from steersman.types import (
     CronJob,
     DaemonSet,
     Deployment,
+    Event,
     Job,
     KubeObject,
     Pod,
@@ -20,6 +21,7 @@ from steersman.types import (
     ReplicationController,
     StatefulSet,
 )
+from steersman.types.meta import Condition
 from steersman_common.pods import exits
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
@@ -151,14 +153,17 @@ def _exited(owners: Iterable[PodOwner], pods: Sequence[Pod]) -> list[int]:
 
 
 def _refusal(owner: PodOwner | CronJob, cluster: Cluster) -> Health | None:
-    """Return the failure of a controller whose last attempt to create a pod or Job was rejected."""
+    report = failed_create(owner, cluster)
+    return wrong(Reason.CANNOT_CREATE_PODS, report.message) if report is not None else None
+
+
+def failed_create(owner: PodOwner | CronJob, cluster: Cluster) -> Event | Condition | None:
+    """Return the report of a controller whose last attempt to create a pod or Job was rejected."""
     event = cluster.last_event(owner, (FAILED_CREATE, "SuccessfulCreate"))
     if event is not None and event.reason == FAILED_CREATE:
-        return wrong(Reason.CANNOT_CREATE_PODS, event.message)
-    for condition in getattr(owner.status, "conditions", ()):
-        if (condition.type, condition.status) == ("ReplicaFailure", "True"):
-            return wrong(Reason.CANNOT_CREATE_PODS, condition.message)
-    return None
+        return event
+    conditions: Sequence[Condition] = getattr(owner.status, "conditions", ())
+    return next((entry for entry in conditions if (entry.type, entry.status) == ("ReplicaFailure", "True")), None)
 
 
 def _of_rollout(deployment: Deployment) -> list[Health]:

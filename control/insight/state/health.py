@@ -82,7 +82,7 @@ class HealthMetrics:
             this_round = _Round(now)
             await asyncio.to_thread(this_round.judge, stored, self._last or _Round(now))
             self._last = this_round
-            return _text(this_round.results.values())
+            return _text(this_round.results.values(), _groups_by_kind(self._registry))
 
 
 class _Round:
@@ -174,7 +174,7 @@ def _fair_share(problems: Iterable[_Problem]) -> list[_Problem]:
     return [problem for _, problem in turns[:MAX_SERIES]]
 
 
-def _text(results: Iterable[_Results]) -> bytes:
+def _text(results: Iterable[_Results], groups: Mapping[str, set[str]]) -> bytes:
     counts: Counter[State] = Counter()
     problems: list[_Problem] = []
     for result in results:
@@ -192,15 +192,25 @@ def _text(results: Iterable[_Results]) -> bytes:
             "name": subject.name,
             "state": health.state,
             "reason": health.reason,
-            "object": _label(subject),
-            "origin": _label(health.origin or subject),
+            "object": _label(subject, groups),
+            "origin": _label(health.origin or subject, groups),
         }
         lines.append(f"{HEALTH}{{{format_labels(labels)}}} 1\n")
     return "".join(lines).encode()
 
 
-def _label(ref: Ref) -> str:
-    return f"{ref.kind.lower()}/{ref.name}"
+def _groups_by_kind(registry: Registry) -> dict[str, set[str]]:
+    groups: dict[str, set[str]] = {}
+    for resource in registry.by_prefix.values():
+        groups.setdefault(resource.kind, set()).add(resource.group)
+    return groups
+
+
+def _label(ref: Ref, groups: Mapping[str, set[str]]) -> str:
+    """Name an object as `steer why` takes it. The group is added only if another group has a kind of that name."""
+    is_ambiguous = ref.group and groups.get(ref.kind, set()) - {ref.group}
+    kind = f"{ref.kind}.{ref.group}" if is_ambiguous else ref.kind
+    return f"{kind.lower()}/{ref.name}"
 
 
 def _header(name: str) -> list[str]:

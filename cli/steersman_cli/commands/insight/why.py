@@ -305,7 +305,8 @@ def print_answer(answer: Answer, lines: Sequence[str]) -> None:
         read_log = shell_command(template, answer.log.pod, answer.log.container, namespace=answer.object.namespace)
         log_findings = tuple(Finding(text=line) for line in lines)
         findings.insert(0, Finding(text=f"last log lines ({read_log}):", findings=log_findings))
-    for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
+    now = parse_time(answer.time) if answer.time else SystemClock().now()  # with --at, a time in the past
+    for line in tree(findings, now, shutil.get_terminal_size((WIDTH, 0)).columns):
         print_line(line)
     if answer.state == "unknown":
         more = len(answer.looked_at) - MAX_CHECKED

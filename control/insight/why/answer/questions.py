@@ -42,7 +42,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     """
     document = view.get(f"{resource.api_version}/{resource.kind}", namespace, name)
     reference = graph.Key(resource, namespace, name).reference
-    subject = Ref(resource.kind, namespace if resource.namespaced else "", name)
+    subject = Ref.to(resource.api_version, resource.kind, namespace if resource.namespaced else "", name)
     if document is None:
         state, absence = absent.examine(view, resource, namespace, name)
         if resource.kind == PersistentVolumeClaim.KIND and isinstance(remedy := absence.remedy, str):
@@ -53,7 +53,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         return structs.replace(_answer(view, reference, subject, [absence]), state=state)
     key = graph.Key(resource, namespace if resource.namespaced else "", name)
     if client:
-        results = completed(view, key, clients.follow(view, types.Service.from_dict(document), client))
+        results = _connection(view, key, types.Service.from_dict(document), client)
     else:
         results = examination(view, key, document)
     notes: list[Finding] = []
@@ -73,6 +73,14 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     question = [label(resource.kind, name), *(["--from", client] if client else [])]
     created = next((write.kv.create_revision for write in view.current_writes(*key)), 0)
     return _answer(view, reference, subject, results, question, notes, created)
+
+
+def _connection(view: View, key: graph.Key, service: types.Service, client: str) -> list[Explanation]:
+    """Explain a client's connection to a Service. Its steps are shown, also if an error in a log comes first."""
+    followed = clients.follow(view, service, client)
+    first, *others = completed(view, key, followed)
+    steps = [step for step in followed[0].findings if step not in first.findings]
+    return [replace(first, findings=(*steps, *first.findings)), *others]
 
 
 def answer_url(view: View, url: Url, namespace: str) -> Answer:

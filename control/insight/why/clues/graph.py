@@ -57,7 +57,7 @@ class Key(NamedTuple):
 
     @property
     def ref(self) -> Ref:
-        return Ref(self.resource.kind, self.namespace, self.name)
+        return Ref.to(self.resource.api_version, self.resource.kind, self.namespace, self.name)
 
     @property
     def reference(self) -> ObjectReference:

@@ -267,7 +267,7 @@ def _remedy(
 
 
 def is_needed(view: View, service: Key, problem: Explanation) -> bool:
-    """Whether a workload's settings name a Service, or a change has led to its problem."""
+    """Whether a ConfigMap or the history shows a need for a Service, which its health rule cannot see."""
     settings = places.located(view, service, problem.fields)
     return service in _needed(view, service.namespace) or bool(Suspects(view, service, problem, settings).likely)
 

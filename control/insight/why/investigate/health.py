@@ -8,13 +8,22 @@ from control.insight.health import Health, Reason, State, health_of
 from control.insight.health.result import is_effect_of_node
 from control.insight.why.cause import quoted
 from control.insight.why.clues.graph import Key
-from control.insight.why.cluster.view import View, cluster_of
+from control.insight.why.cluster.view import View, cluster_of, per_view
 from control.insight.why.explanation import Explanation, Grade, as_clause
 from steersman.document import Document
 
 
 def of(view: View, key: Key, document: Document) -> Health:
-    return health_of(key.resource, document, cluster_of(view))
+    """Judge an object, once for each view. A caller who may only list it could not get its document by the key."""
+    results = _results(view)
+    if key not in results:
+        results[key] = health_of(key.resource, document, cluster_of(view))
+    return results[key]
+
+
+@per_view
+def _results(_view: View) -> dict[Key, Health]:
+    return {}
 
 
 def judged(view: View, key: Key, document: Document, results: list[Explanation]) -> list[Explanation]:

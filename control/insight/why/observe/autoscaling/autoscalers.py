@@ -15,7 +15,7 @@ from control.controllers.workloads.podautoscaler import kind_of, metrics_info
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Field, Grade, label, note, several, waiting, wrong
 from control.insight.why.fixes import Fix, advise_check, fix_spec, scale_up
 from control.insight.why.observe.autoscaling import custommetrics
@@ -76,31 +76,36 @@ def _change(autoscaler: HorizontalPodAutoscaler, text: str) -> Fix:
 def _target_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation | None:
     """Explain that the controller cannot or may not scale the target."""
     target = autoscaler.spec.scale_target_ref
-    workload = Ref(target.kind, autoscaler.namespace, target.name)
+    workload = Ref.to(target.api_version, target.kind, autoscaler.namespace, target.name)
     able = _condition(autoscaler, "AbleToScale")
     active = _condition(autoscaler, "ScalingActive")
     if able is None and active is None:
         return waiting("has not made a scaling decision yet", Cause("awaiting-controller"))
     if able is not None and able.status == "False":
-        cause = quoted("scale-failed", able.message)
         if view.is_missing(kind_of(target), autoscaler.namespace, target.name):
-            absence = missing.absence(view, kind_of(target), autoscaler.namespace, target.name)
-            cause = absence.wrapped("its target {cause}")
-            name = missing.meant(view, graph.key(view, kind_of(target), autoscaler.namespace, target.name))
-            targets = (
-                other.spec.scale_target_ref for other in view.list(HorizontalPodAutoscaler, autoscaler.namespace)
-            )
-            if name and not any((other.kind, other.name) == (target.kind, name) for other in targets):
-                fix = fix_spec(f"change scaleTargetRef to {name}", autoscaler, scaleTargetRef={"name": name})
-                return wrong(STUCK, cause, fix)
+            return _missing_target(view, autoscaler)
         text = "correct scaleTargetRef" if able.reason == "FailedGetScale" else f"allow the update of {workload}"
-        return wrong(STUCK, cause, _change(autoscaler, text))
+        return wrong(STUCK, quoted("scale-failed", able.message), _change(autoscaler, text))
     if active is not None and active.reason == "ScalingDisabled":
         cause = Cause(
             "autoscaling-disabled", "{workload} is scaled to 0, which disables autoscaling", workload=workload
         )
         return note("does not scale", cause, scale_up(label(target.kind, target.name), autoscaler.namespace))
     return None
+
+
+def _missing_target(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:
+    """Explain a target that does not exist. A similar name is offered, unless another autoscaler has that target."""
+    target = autoscaler.spec.scale_target_ref
+    namespace = autoscaler.namespace
+    cause = missing.absence(view, kind_of(target), namespace, target.name).wrapped("its target {cause}")
+    meant = missing.meant(view, graph.key(view, kind_of(target), namespace, target.name))
+    others = [other.spec.scale_target_ref for other in view.list(HorizontalPodAutoscaler, namespace)]
+    if not meant or any((other.kind, other.name) == (target.kind, meant) for other in others):
+        return wrong(STUCK, cause, _change(autoscaler, "correct scaleTargetRef"))
+    return wrong(
+        STUCK, cause, fix_spec(f"change scaleTargetRef to {meant}", autoscaler, scaleTargetRef={"name": meant})
+    )
 
 
 def _metric_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation | None:
@@ -111,7 +116,7 @@ def _metric_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanat
         if failed_step is None:
             return None
         return custommetrics.explain(view, autoscaler, failed_step, "can only scale up, by its other metrics")
-    error = steps.metric_error(active.message)
+    error = _error_behind(view, autoscaler, active)
     if active.reason in ADAPTER_GROUPS:
         if failed_step is not None:
             return custommetrics.explain(view, autoscaler, failed_step, STUCK)
@@ -123,6 +128,12 @@ def _metric_problem(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanat
         remedy = "delete all but one of these autoscalers, or give their targets distinct selectors"
         return wrong(STUCK, quoted("autoscalers-overlap", error), remedy)
     return wrong(STUCK, quoted("metric-invalid", error), _change(autoscaler, "correct scaleTargetRef or the metrics"))
+
+
+def _error_behind(view: View, autoscaler: HorizontalPodAutoscaler, active: Condition) -> str:
+    """Return why scaling is not active. The event has only the error, without the condition's long preamble."""
+    event = cluster_of(view).last_event(autoscaler, [active.reason])
+    return event.message if event is not None and event.message in active.message else active.message
 
 
 def _choice(view: View, autoscaler: HorizontalPodAutoscaler) -> Explanation:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from control.autoscale import steps
 from control.autoscale.steps import SCRAPE, Step
 from control.controllers.workloads.podautoscaler import kind_of
 from control.insight.why.cause import Cause, quoted
@@ -14,6 +13,7 @@ from control.insight.why.cluster.view import View
 from control.insight.why.explanation import Explanation, context, label, waiting, wrong
 from control.insight.why.fixes import Fix, advise, advise_check
 from control.insight.why.observe.pods import pods
+from control.insight.why.wording import MAX_CAUSE_LENGTH
 from steersman.types import Pod, Service
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
@@ -36,9 +36,11 @@ def explain(view: View, autoscaler: HorizontalPodAutoscaler, failed: Condition, 
             return wrong(state, cause, f"correct Prometheus' URL, which is the key url of Secret {secret} by default")
         case Step.UNREACHABLE:
             text = "check that Prometheus is running, and that its URL and login are right"
-            summary, error = steps.unreachable_parts(message)  # together, they are often too long for one sentence
-            problem = wrong(state, quoted("prometheus-unreachable", summary), advise(text, "steer monitoring status"))
-            return replace(problem, details=(context(error),)) if error else problem
+            remedy = advise(text, "steer monitoring status")
+            if len(message) <= MAX_CAUSE_LENGTH:
+                return wrong(state, quoted("prometheus-unreachable", message), remedy)
+            cause = Cause("prometheus-unreachable", "Prometheus does not answer the autoscaler's queries")
+            return replace(wrong(state, cause, remedy), details=(context(message),))
         case Step.NOT_SCRAPED | Step.SCRAPE_FAILS:
             return _not_scraped(view, autoscaler, failed, state)
         case Step.NO_SUCH_NAME:

@@ -8,8 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from control.insight.health import State
-from control.insight.health.pods import selects
-from control.insight.health.services import of_service
+from control.insight.health.services import of_service, unserved_pods
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph, spelling
@@ -45,8 +44,11 @@ def unmatched(view: View, service: Service) -> Explanation:
         text = labels_text(labels)
         command = shell_command("steer set selector service {} {}", service.name, text)
         fix = fix_spec(f"change the selector to {text}", service, command, selector=dict.fromkeys(selector) | labels)
-        cause = cause.wrapped("{cause}, but pods have {labels}", labels=text)
         nearest = view.list(Pod, service.namespace, from_labels(labels))[:1]
+        if nearest:
+            cause = cause.wrapped("{cause}, but pods have {labels}", labels=text)
+        else:
+            cause = cause.wrapped("{cause}, but a workload's template has {labels}", labels=text)
     elif len(candidates) == 1:
         cause = cause.wrapped("{cause}, and the pods there have {labels}", labels=next(iter(candidates)))
     elif not candidates and (elsewhere := sorted({pod.namespace for pod in view.list(Pod, "", from_labels(selector))})):
@@ -56,14 +58,14 @@ def unmatched(view: View, service: Service) -> Explanation:
         )
     fields = [field for pod in nearest[:MAX_CANDIDATES] for field in Field.labels(pod, selector)]
     problem = wrong(UNREACHABLE, cause, fix, *fields[:2], Field("spec.selector", "Service", service.name))
-    return replace(problem, if_needed=not (labels or _unserved(view, service, list(candidates.values()))))
+    return replace(problem, if_needed=not labels)
 
 
 def _of_operator(view: View, service: Service, cause: Cause) -> Explanation:
     """An operator writes this selector, and labels its pods when they take a role."""
     owner = service.metadata.controller
     assert owner is not None
-    origin = Ref(owner.kind, service.namespace, owner.name)
+    origin = Ref.to(owner.api_version, owner.kind, service.namespace, owner.name)
     resource = view.resource(f"{owner.api_version}/{owner.kind}")
     target = label(resource.qualified if resource else owner.kind, owner.name)
     remedy = advise_check(
@@ -81,9 +83,9 @@ def meant(view: View, service: Service) -> dict[str, str]:
         return {}
     if any(selector.items() <= labels.items() for labels in graph.pod_labels(view, service.namespace).values()):
         return {}  # it was right for a workload that has been deleted
-    similar = [pod for pod in _candidates(view, service).values() if spelling.is_near(selector, pod.metadata.labels)]
-    if similar:
-        return {key: similar[0].metadata.labels[key] for key in selector} if len(similar) == 1 else {}
+    of_pods = [pod.metadata.labels for pod in _candidates(view, service).values()]
+    if similar := _near(selector, of_pods) or _near(selector, _template_labels(view, service.namespace)):
+        return similar[0] if len(similar) == 1 else {}
     pods = _unserved(view, service, _active_pods(view, service))
     options = {labels_text(labels): (labels, pod) for pod in pods if (labels := _adapted(service, pod))}
     if len(options) != 1:
@@ -91,6 +93,18 @@ def meant(view: View, service: Service) -> dict[str, str]:
     ((labels, pod),) = options.values()
     has_same_values = set(labels.values()) == set(selector.values())
     return labels if has_same_values or _serves(view, service, pod) else {}
+
+
+def _near(selector: Mapping[str, str], label_sets: Sequence[dict[str, str]]) -> list[dict[str, str]]:
+    """Return the different selectors of which this one may be a misspelling."""
+    similar = [{key: labels[key] for key in selector} for labels in label_sets if spelling.is_near(selector, labels)]
+    return list({labels_text(labels): labels for labels in similar}.values())
+
+
+def _template_labels(view: View, namespace: str) -> list[dict[str, str]]:
+    """Return the labels of the workloads' templates. A workload may be unable to create its pods."""
+    workloads = graph.pod_labels(view, namespace).items()
+    return [labels for key, labels in workloads if key.kind != "v1/Pod" and view.get(key.kind, namespace, key.name)]
 
 
 def _adapted(service: Service, pod: Pod) -> dict[str, str]:
@@ -144,8 +158,8 @@ def _active_pods(view: View, service: Service) -> list[Pod]:
 
 
 def _unserved(view: View, service: Service, pods: Sequence[Pod]) -> list[Pod]:
-    others = [other for other in view.list(Service, service.namespace) if not other.headless]
-    return [pod for pod in pods if not any(selects(other, pod) for other in others)]
+    unserved = {pod.name for pod in cluster_of(view).shared(unserved_pods, service.namespace)}
+    return [pod for pod in pods if pod.name in unserved]
 
 
 def labels_text(labels: Mapping[str, str]) -> str:

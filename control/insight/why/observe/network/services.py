@@ -345,13 +345,23 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
                     ).about(ref),
                     remedy,
                 )
-                return dataclasses.replace(idle, origin=ref, if_needed=kind == "DaemonSet")
+                idle = dataclasses.replace(idle, origin=ref, if_needed=kind == "DaemonSet")
+                return with_others(idle, _undeclared_ports(view, service, workload))
     if (health := of_service(service, cluster_of(view))).reason is Reason.STOPPED:
         return Explanation(grade=Grade.PAST, state="has no pods", cause=quoted("stopped", health.message))
     problem = selectors.unmatched(view, service)
     if labels := selectors.meant(view, service):
         return with_others(problem, examine(view, replace(service, spec=replace(service.spec, selector=labels))))
     return problem
+
+
+def _undeclared_ports(view: View, service: Service, workload: dict[str, Any]) -> Iterator[Explanation]:
+    """Explain a Service that would reach no port of a workload's pods, even if they existed."""
+    template = workload["spec"]["template"]
+    pod = Pod.from_dict({"metadata": {"namespace": service.namespace}, "spec": template["spec"]})
+    if not service.headless and not any(listeners.target_port(pod, port) for port in service.spec.ports):
+        for port in service.spec.ports[:1]:
+            yield listeners.of_port(view, service, port, [pod], connect=False)
 
 
 def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Explanation | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from control.insight.health.nodes import PRESSURES, is_pressure
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import timeline
@@ -20,8 +21,6 @@ from steersman.types.storage import PersistentVolume
 from steersman_common.cluster.relocation import FIND_MEMBERS
 from steersman_common.text.shell import shell_command
 from steersman_common.volumes.local import node_of
-
-PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 
 
 def examine(view: View, node: Node) -> Iterator[Explanation]:
@@ -43,9 +42,9 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     if problem := podnetwork.of_node(node):
         yield problem
     yield from kernel.of_node(view, node)
-    for kind, resource in PRESSURES.items():
-        condition = node.condition(kind)
-        if condition is not None and condition.status == "True":
+    for condition in node.status.conditions:
+        if is_pressure(condition):
+            resource = PRESSURES[condition.type]
             yield wrong(
                 "accepts no new pods",
                 Cause(

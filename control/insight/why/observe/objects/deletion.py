@@ -9,10 +9,11 @@ from typing import Final
 import msgspec
 
 from control.insight.health.conventions.conditions import conditions_of
+from control.insight.health.judge import is_overdue
 from control.insight.ref import Ref
 from control.insight.why.cause import NO_CAUSE, Cause, quoted
 from control.insight.why.clues.story import DELETION_MARK, deletion_request, is_person, root, story, writer
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, as_clause, label, listed
 from control.insight.why.fixes import Remedy, advise, advise_check
 from control.insight.why.observe.nodes import deadnodes
@@ -22,6 +23,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.types import Node, Pod
+from steersman.types.meta import PartialObject
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import git_manager_of
 from steersman_common.pods.references import claim_names
@@ -152,6 +154,11 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
                 )
         elif finalizer in KNOWN_FINALIZERS:
             return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
+        elif not is_overdue(PartialObject.from_dict(document).metadata, cluster_of(view)):
+            cause = Cause(
+                "awaiting-finalizer", "its finalizer {finalizer} has not been removed yet", finalizer=finalizer
+            )
+            return Grade.WAITING, cause, "wait for the finalizer's controller"
         else:
             name = label(resource.qualified if resource.group else resource.singular, metadata["name"])
             patch = '{"metadata":{"finalizers":null}}'
@@ -231,7 +238,7 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, Cause, Remedy] 
                 if grade is Grade.WRONG and "kubernetes.io/pvc-protection" not in document["metadata"].get(
                     "finalizers", ()
                 ):
-                    ref = Ref(resource.kind, namespace, document["metadata"]["name"])
+                    ref = Ref.to(resource.api_version, resource.kind, namespace, document["metadata"]["name"])
                     return grade, cause.wrapped("{object} cannot be deleted: {cause}", object=ref), remedy
     return None
 

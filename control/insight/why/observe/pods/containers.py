@@ -12,11 +12,11 @@ from msgspec import UNSET
 from control.admission import limitranger
 from control.insight.health.containers import (
     CRASH_LOOP_RESET_S,
-    EVENT_DELAY_S,
     STABLE_AFTER_S,
     STARTING,
     allowed_s,
     is_in_crash_loop,
+    probe_kill,
 )
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import errors, mentions, timeline
@@ -44,7 +44,7 @@ from steersman.clock import parse_time
 from steersman.types import Event, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, FileKeySelector
 from steersman_common.annotations import JOB_FAILED
-from steersman_common.pods import podfeatures
+from steersman_common.pods import oomkills, podfeatures
 from steersman_common.pods.containeroptions import valid_options_of
 from steersman_common.pods.devices import DEVICE_UNAVAILABLE
 from steersman_common.pods.envfiles import env_file
@@ -208,6 +208,18 @@ class _Container:
         fix = Fix(f"raise the memory {'limit' if limit else 'request'}, or reduce its memory use", self.workload)
         return wrong("", cause, fix, *self._fields("resources.limits.memory"))
 
+    def _node_out_of_memory(self) -> Explanation:
+        cause = Cause(
+            "node-out-of-memory",
+            "{container} was OOM-killed below its limits, because node {node} ran out of memory",
+            container=self.title,
+            node=self.pod.spec.node_name,
+        )
+        fix = Fix(
+            "raise the memory request to what it uses, or limit the memory of the node's other pods", self.workload
+        )
+        return wrong("", cause, fix, *self._fields("resources.requests.memory"))
+
     def _fields(self, *paths: str) -> list[Field]:
         return [Field.of(self.pod, self.container, path) for path in paths]
 
@@ -317,7 +329,7 @@ class _Container:
 
     def _exit(self, ended: ContainerStateTerminated, message: str, log: LogReference) -> Explanation:
         if ended.reason == "OOMKilled":
-            return self._out_of_memory(self.title)
+            return self._node_out_of_memory() if oomkills.was_by_node(message) else self._out_of_memory(self.title)
         if reboot := self._interruption(ended):
             remedy = advise_check(
                 "if that was not planned, check the node", "steer why node/{}", self.pod.spec.node_name
@@ -396,15 +408,11 @@ class _Container:
 
     def _killed_by_probe(self) -> Explanation | None:
         """Explain a failed probe that ended the container's last run."""
-        kill = next(
-            (event for event in reversed(self.events) if event.reason == "Killing" and "probe" in event.message), None
-        )
         ended = self.status.state.terminated or self.status.last_state.terminated
-        start_age_s = self.view.seconds_since(ended.started_at) if ended is not None else 0
-        if kill is None or 0 < start_age_s < self.view.seconds_since(kill.last_timestamp) - EVENT_DELAY_S:
-            return None  # no probe killed it, or the event is about an earlier run
-        if ended is not None and self._failed_by_itself(ended):
+        kill = probe_kill(self.pod, self.status, ended, cluster_of(self.view))
+        if kill is None or (ended is not None and self._failed_by_itself(ended)):
             return None
+        start_age_s = self.view.seconds_since(ended.started_at) if ended is not None else 0
         kind = "startup" if "startup" in kill.message else "liveness"
         # The next run's first probes may fail too, only because it is still starting.
         earlier = [event for event in self.events if (event.last_timestamp or "") <= (kill.last_timestamp or "")]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
 from control.insight.health.pods import MAX_START_S, SETUP_FAILURES
@@ -68,7 +67,7 @@ def workload_of(view: View, pod: KubeObject) -> str:
 def workload_ref(view: View, pod: KubeObject) -> Ref:
     """Refer to the workload whose template defines this pod, or else to the pod."""
     owner = _top_owner(view, pod)
-    return Ref.of(pod) if owner is None else Ref(owner.kind, pod.namespace, owner.name)
+    return Ref.of(pod) if owner is None else Ref.to(owner.api_version, owner.kind, pod.namespace, owner.name)
 
 
 def _top_owner(view: View, pod: KubeObject) -> OwnerReference | None:
@@ -110,7 +109,7 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     for explanation in _examine(view, pod, workload):
         waits = not pod.spec.node_name or explanation.is_unready
         yield replace(
-            standby.regraded(view, pod, explanation, partial(workload_of, view)) if waits else explanation,
+            standby.regraded(view, pod, explanation) if waits else explanation,
             pod=pod,
             cause=explanation.cause.about(Ref.of(pod)),
             origin=explanation.origin or workload_ref(view, pod),

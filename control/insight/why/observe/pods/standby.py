@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from control.insight.health.pods import ROLE, selects, template_of
+from control.insight.health.pods import ROLE, active_peer, probes_role
 from control.insight.why.cause import Cause
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import Explanation, Grade, context
 from steersman.answers import LogReference
-from steersman.types import Pod, Service
+from steersman.types import Pod
 
 RULE: Final = "standby"
 LOG_LINES: Final = 5
 
 
-def regraded(view: View, pod: Pod, problem: Explanation, workload_of: Callable[[Pod], str]) -> Explanation:
+def regraded(view: View, pod: Pod, problem: Explanation) -> Explanation:
     """Lower the grade of a pod that is pending, or that runs without being ready, if nothing is seen to depend on it."""
     if problem.grade is not Grade.WRONG:
         return problem
@@ -25,23 +24,21 @@ def regraded(view: View, pod: Pod, problem: Explanation, workload_of: Callable[[
     if is_pending and pod.spec.priority < 0:
         hint = context(f"its priority is {pod.spec.priority}, so it is meant to wait for spare capacity")
         return replace(problem, grade=Grade.NOTE, details=(hint,))
-    services = [service for service in view.list(Service, pod.namespace) if selects(service, pod)]
-    ready = [other for other in view.list(Pod, pod.namespace) if other.ready and not other.deleting] if services else []
-    serving = [(service, other) for service in services for other in ready if selects(service, other)]
-    has_twin = any(template_of(other) == template_of(pod) for _, other in serving if pod.metadata.controller)
-    if not serving or (not has_twin and any(workload_of(other) == workload_of(pod) for _, other in serving)):
+    peer = active_peer(pod, cluster_of(view))
+    if peer is None:
         return problem  # its Service is down, or a rollout is stuck
-    hint = context(f"Service {serving[0][0].name} still answers, from pod {serving[0][1].name}")
-    may_stand_by = not is_pending and (has_twin or problem.is_symptom)
+    hint = context(f"Service {peer.service.name} still answers, from pod {peer.pod.name}")
+    may_stand_by = not is_pending and (peer.is_twin or problem.is_symptom)
     return replace(problem, grade=Grade.DEGRADED, rule=RULE if may_stand_by else "", details=(hint,))
 
 
 def _has_role(view: View, pod: Pod) -> bool:
     """Whether a pod's readiness probes or its last log lines speak of a role."""
+    if probes_role(pod):
+        return True
     for container in pod.spec.containers:
-        probe = container.readiness_probe
         log = view.read_log(pod.namespace, LogReference(pod=pod.name, container=container.name)) or ()
-        if any(map(ROLE.search, (str(probe.to_dict()) if probe else "", *log[-LOG_LINES:]))):
+        if any(map(ROLE.search, log[-LOG_LINES:])):
             return True
     return False
 

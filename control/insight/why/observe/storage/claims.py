@@ -75,7 +75,7 @@ def with_correction(view: View, pod: Pod, workload: str, problem: Explanation) -
     absent = problem.cause.object
     if problem.cause.code != "not-found" or absent is None:
         return problem
-    target = graph.key(view, *absent)
+    target = graph.key(view, absent.kind, absent.namespace, absent.name)
     name = missing.meant(view, target)
     if (
         not name

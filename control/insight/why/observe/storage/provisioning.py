@@ -14,6 +14,7 @@ from control.insight.why.explanation import (
     Explanation,
     Field,
     Grade,
+    context,
     listed,
     symptom,
     waiting,
@@ -34,6 +35,15 @@ STATE: Final = "is not bound"
 
 def explain(view: View, claim: PersistentVolumeClaim) -> Explanation:
     """Explain an unbound claim that names no volume."""
+    problem = _unbound(view, claim)
+    stored = view.get(claim.KIND, claim.namespace, claim.name) or {}
+    if class_of(claim) or stored.get("spec", {}).get("storageClassName") != "":
+        return problem
+    hint = context('its storageClassName is "", which turns provisioning off. Omit the field for the default class')
+    return replace(problem, details=(*problem.details, hint))
+
+
+def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     name = class_of(claim)
     storage_class = view.get(StorageClass, "", name)
     is_static = storage_class.provisioner == NO_PROVISIONER if storage_class else not name

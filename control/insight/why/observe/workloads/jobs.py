@@ -6,11 +6,12 @@ import datetime as dt
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import Final
 from zoneinfo import ZoneInfo
 
 from control import cron
 from control.controllers.framework.ownerreferences import controlled_by
-from control.insight.health.workloads import RECENT_JOBS, START_DELAY_S
+from control.insight.health.workloads import FAILED_CREATE, RECENT_JOBS, START_DELAY_S
 from control.insight.why.cause import Cause, quoted
 from control.insight.why.clues import graph, timeline
 from control.insight.why.cluster.view import View
@@ -39,6 +40,10 @@ from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
 from steersman_common.text.shell import shell_command
+
+SLOW_OR_HUNG: Final = (
+    "recreate the Job and follow its log to see whether it hangs. If it is only slow, extend the deadline"
+)
 
 
 def examine(view: View, job: Job) -> Iterator[Explanation]:
@@ -98,9 +103,22 @@ def _past_deadline(view: View, job: Job) -> Explanation:
                 obstacle = next(examine(past, earlier))
                 if obstacle.grade is Grade.WRONG or obstacle.cause.code == "sidecar-keeps-pod":
                     return replace(obstacle, grade=Grade.WRONG, details=(*obstacle.details, context(cause)))
-    return wrong(
-        "", cause, "recreate the Job with a longer deadline if it was only slow, or else find out where it hangs"
-    )
+                if obstacle.cause.code == "still-running":
+                    return _hung_or_slow(past, earlier, cause)
+    return symptom("", cause, SLOW_OR_HUNG)
+
+
+def _hung_or_slow(past: View, job: Job, deadline: Cause) -> Explanation:
+    """Name the containers that ran at the deadline. Only their logs, which are gone, could tell whether they hung."""
+    job_pods = past.list(Pod, job.namespace, from_label_selector(job.spec.selector))
+    if running := _running_containers(job_pods):
+        deadline = deadline.wrapped("{cause}: container {containers} was still running", containers=listed(running))
+    return replace(symptom("", deadline, SLOW_OR_HUNG), details=(context("its logs were deleted with its pods"),))
+
+
+def _running_containers(job_pods: Sequence[Pod]) -> list[str]:
+    statuses = (status for pod in job_pods for status in pod.status.container_statuses)
+    return sorted({status.name for status in statuses if status.state.running is not None})
 
 
 def _suspended(job: Job | CronJob, state: str) -> Explanation:
@@ -118,8 +136,7 @@ def _is_partly_done(pod: Pod) -> bool:
 
 def _still_running(view: View, job: Job, job_pods: Sequence[Pod]) -> Explanation:
     """Name the containers that a Job waits for. Whether they make progress is not known."""
-    statuses = (status for pod in job_pods for status in pod.status.container_statuses)
-    running = sorted({status.name for status in statuses if status.state.running is not None})
+    running = _running_containers(job_pods)
     age = view.age(job.status.start_time or job.metadata.creation_timestamp)
     who = f"container {listed(running)}" if running else "it"
     observed = Cause("still-running", "{containers} is still running after {age}", containers=who, age=age)
@@ -207,7 +224,7 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
             ),
         )
     for event in reversed(view.events(cron_job.uid, cron_job.namespace)):
-        if event.reason == "FailedCreate" and (event.last_timestamp or "") >= rfc3339(missed):
+        if event.reason == FAILED_CREATE and (event.last_timestamp or "") >= rfc3339(missed):
             return refusals.explain(view, cron_job.namespace, event.message).behind("", finding_of(event))
     if spec.starting_deadline_seconds is not None:
         for edit in timeline.edits(view, graph.key(view, "CronJob", cron_job.namespace, cron_job.name)):

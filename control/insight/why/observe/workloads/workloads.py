@@ -7,10 +7,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from control.controllers.framework.ownerreferences import controlled_by
+from control.insight.health.workloads import failed_create
 from control.insight.ref import Ref
 from control.insight.why.cause import Cause
 from control.insight.why.clues import graph
-from control.insight.why.cluster.view import View
+from control.insight.why.cluster.view import View, cluster_of
 from control.insight.why.explanation import (
     Explanation,
     Field,
@@ -33,6 +34,7 @@ from steersman.selectors import Selector, from_label_selector, from_labels
 from steersman.types import (
     DaemonSet,
     Deployment,
+    Event,
     KubeObject,
     Node,
     Pod,
@@ -43,7 +45,6 @@ from steersman.types import (
 from steersman_common.text.shell import shell_command
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
-FAILED_CREATE: Final = "FailedCreate"
 REPLACED_S: Final = 3600  # for this long, a failed pod that was replaced is still reported
 NO_NETWORK: Final = "has pods without a working network"
 
@@ -137,11 +138,15 @@ def of_target(view: View, target: Ref) -> tuple[graph.Key, Explanation] | None:
     """Explain a workload whose problem is not in one of its pods."""
     kind: Any
     for kind in (Deployment, StatefulSet, DaemonSet):
-        if target.kind == kind.KIND and (workload := view.get(kind, target.namespace, target.name)):
+        if (
+            target.kind == kind.KIND
+            and not target.group
+            and (workload := view.get(kind, target.namespace, target.name))
+        ):
             first = by_severity(examine_daemon_set(view, workload) if kind is DaemonSet else examine(view, workload))[0]
             if first.cause and not (first.pod or first.is_symptom):
                 cause = first.cause.wrapped("{object} lacks pods: {cause}", object=target)
-                return graph.key(view, *target), replace(first, cause=cause)
+                return graph.key(view, target.kind, target.namespace, target.name), replace(first, cause=cause)
     return None
 
 
@@ -175,19 +180,13 @@ def _unready_problem(
 
 def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
     """Explain why the API rejects a workload's new pods. Return None if it does not."""
-    conditions = getattr(pod_owner.status, "conditions", ())
-    condition = next((entry for entry in conditions if (entry.type, entry.status) == ("ReplicaFailure", "True")), None)
-    events = [
-        event
-        for event in view.events(pod_owner.uid, pod_owner.namespace)
-        if event.reason in (FAILED_CREATE, "SuccessfulCreate")
-    ]
-    failure = events[-1] if events and events[-1].reason == FAILED_CREATE else None
-    if (report := failure or condition) is None:
+    report = failed_create(pod_owner, cluster_of(view))
+    if report is None:
         return None
     message = report.message
     key = graph.key(view, pod_owner.KIND, pod_owner.namespace, pod_owner.name)
-    explanation = refusals.of_controller(view, key, message, int((failure or pod_owner).metadata.resource_version))
+    reporter = report if isinstance(report, Event) else pod_owner
+    explanation = refusals.of_controller(view, key, message, int(reporter.metadata.resource_version))
     verb = "can't" if explanation.grade is Grade.WRONG else "could not"
     return explanation.behind(state, Finding(text=f"{pod_owner.KIND} {pod_owner.name} {verb} create pods: {message}"))
 

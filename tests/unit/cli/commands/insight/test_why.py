@@ -121,3 +121,12 @@ def test_evidence_and_notes_are_not_printed_as_causes(capsys: pytest.CaptureFixt
 def test_an_unknown_answer_counts_most_of_what_was_checked(capsys: pytest.CaptureFixture[str]) -> None:
     why.print_answer(answer("unknown", looked_at=tuple("abcdefghij")), [])
     assert capsys.readouterr().out.splitlines()[-1] == "checked: a, b, c, d and 6 more (-o yaml lists all)"
+
+
+def test_ages_count_from_the_time_that_the_answer_is_about(capsys: pytest.CaptureFixture[str]) -> None:
+    change = Finding(text="alice changed Deployment web", time="2026-01-01T12:00:00Z")
+    reference = ObjectReference(kind="Deployment", name="web")
+    why.print_answer(
+        Answer(object=reference, state="fine", answer="It runs.", findings=(change,), time="2026-01-01T12:00:10Z"), []
+    )
+    assert "alice changed Deployment web (10s ago)" in capsys.readouterr().out

@@ -6,8 +6,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from control.insight.state import HealthMetrics, health
+from control.insight.why.answer import overview
 from control.registry import REGISTRY
-from tests.unit.control.insight.why.situations import OWNED, RUNNING
+from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, spec
 from tests.unit.control.insight.why.world import Scene, crashed, pod
 
 
@@ -110,3 +111,16 @@ async def test_a_probe_may_allow_more_time_than_a_date_can_hold(world, scrape):
     probe = {"exec": {"command": ["check"]}, "periodSeconds": 3600, "failureThreshold": 2**31 - 1}
     world.put(pod(state=RUNNING, container={"readinessProbe": probe}))
     assert [sample.labels["state"] for sample in await scrape()] == ["waiting"]
+
+
+async def test_a_custom_kind_does_not_share_the_origin_of_a_built_in_kind_with_its_name(world, scrape):
+    metadata = {"name": "db", "uid": "ours"}
+    world.put({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec(replicas=1)})
+    for name, api_version in (("ours", "apps/v1"), ("theirs", "apps.kruise.io/v1beta1")):
+        document = pod(name, crashed(1), labels=WEB)
+        owner = {"apiVersion": api_version, "kind": "StatefulSet", "name": "db", "uid": name, "controller": True}
+        document["metadata"]["ownerReferences"] = [owner]
+        world.put(document)
+    origins = {sample.labels["name"]: sample.labels["origin"] for sample in await scrape()}
+    assert origins == {"db": "statefulset/db", "ours": "statefulset/db", "theirs": "statefulset.apps.kruise.io/db"}
+    assert len(overview.answer(world.view(), "default", lambda: False).problems) == 2

@@ -53,6 +53,7 @@ def test_an_object_that_does_not_go_names_what_holds_it() -> None:
     world = Scene()
     held = {"kind": "ConfigMap", "apiVersion": "v1"}
     world.put({**held, "metadata": {"name": "c", "finalizers": ["example.com/wait"], **GOING}})
+    world.later(60)
     answer = world.why("ConfigMap", "c")
     assert "its finalizer example.com/wait has not been removed" in answer.cause
     assert 'steer patch configmap/c --type merge -p \'{"metadata":{"finalizers":null}}\'' in answer.remedy

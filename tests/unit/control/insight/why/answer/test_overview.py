@@ -7,6 +7,7 @@ from unittest import mock
 
 import pytest
 
+from control.insight.health import health_of
 from control.insight.why.answer import overview
 from control.insight.why.cluster.source import StateSource
 from steersman.types import Event
@@ -237,3 +238,17 @@ def test_an_object_that_cannot_be_examined_hides_no_other_problem(monkeypatch):
     world.put(pod("web", crashed(1)))
     problems = overview.answer(world.view(), "", lambda: False).problems
     assert [(problem.object.name, problem.state) for problem in problems] == [("web", "wrong"), ("odd", "unknown")]
+
+
+def test_each_object_is_judged_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    judged = []
+
+    def counted(resource, document, cluster):
+        judged.append(document["metadata"]["name"])
+        return health_of(resource, document, cluster)
+
+    monkeypatch.setattr("control.insight.why.investigate.health.health_of", counted)
+    world = Scene()
+    world.put(pod("web", crashed(1)))
+    overview.answer(world.view(), "default", lambda: False)
+    assert judged.count("web") == 1

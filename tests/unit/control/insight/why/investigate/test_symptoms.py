@@ -4,6 +4,7 @@ import pytest
 
 from steersman.clock import rfc3339
 from steersman_common.nodes.inspections import ListSockets, Response, SendRequest, Socket, Sockets
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 from tests.unit.control.insight.why.situations import OWNED, RUNNING, WEB, deployed, env, failing, service, site, spec
 from tests.unit.control.insight.why.world import Scene, crashed, node, pod, waiting
 
@@ -74,7 +75,11 @@ def test_a_hook_is_not_blamed_when_the_program_ended_by_itself(code, is_hook):
         (pod("j-a", ready=True, labels=WEB), "did not complete within 60 s"),
     ],
 )
-def test_a_deadline_is_the_cause_only_if_the_job_was_running(member, cause):
+def test_a_job_past_its_deadline_is_explained_by_what_it_waited_for(member, cause):
+    assert cause in past_deadline(member).cause
+
+
+def past_deadline(member):
     world = Scene()
     world.put(node())
     job = {"selector": {"matchLabels": WEB}, "template": spec()["template"], "activeDeadlineSeconds": 60}
@@ -86,7 +91,22 @@ def test_a_deadline_is_the_cause_only_if_the_job_was_running(member, cause):
     world.change("Job", "j", "job-controller", status={"conditions": [{"type": "FailureTarget", **ending}]})
     world.delete("Pod", "j-a", "job-controller")
     world.change("Job", "j", "job-controller", status={"conditions": [{"type": "Failed", **ending}]})
-    assert cause in world.why("Job", "j").cause
+    return world.why("Job", "j")
+
+
+def test_the_deadline_is_not_blamed_for_a_job_that_may_have_hung():
+    answer = past_deadline(pod("j-a", ready=True, labels=WEB))
+    assert answer.undecided
+    assert "container c was still running" in answer.cause
+
+
+@pytest.mark.parametrize(("message", "cause"), [("", "its limit of 1Gi"), (NODE_OUT_OF_MEMORY, "node node-1 ran out")])
+def test_a_memory_limit_is_blamed_only_if_the_container_reached_it(message, cause):
+    world = Scene()
+    world.put(pod(state=crashed(137, "OOMKilled", message), container={"resources": {"limits": {"memory": "1Gi"}}}))
+    answer = world.why("Pod", "web")
+    assert cause in answer.cause
+    assert ("raise the memory limit" in answer.remedy) == (not message)
 
 
 def test_a_peer_that_cannot_start_explains_its_missing_name():

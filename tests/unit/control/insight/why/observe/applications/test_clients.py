@@ -188,3 +188,11 @@ def test_an_ip_block_of_the_other_family_is_pointed_out(block: str, missing: str
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"from": [{"ipBlock": {"cidr": block}}]}]}
     world.put({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "in"}, "spec": spec})
     assert f"its ipBlocks have no {missing} range" in world.why("Service", "web", client="shell").answer
+
+
+def test_the_steps_are_shown_although_the_pod_logs_errors() -> None:
+    world = client_and_service()
+    world.logs["web-1"] = ["ERROR: cannot open the index"] * 5
+    answer = world.why("Service", "web", client="shell")
+    assert "cannot open the index" in texts(answer)
+    assert "connected to pod web-1" in texts(answer)

@@ -152,6 +152,7 @@ def test_a_terminating_namespace_names_the_object_that_holds_it() -> None:
     world.put(settings())
     world.change("ConfigMap", "settings", metadata={"finalizers": ["example.com/cleanup"], **deleted})
     world.change("Namespace", "default", metadata=deleted)
+    world.later(60)
     answer = world.why("Namespace", "default")
     assert answer.cause.startswith("ConfigMap settings cannot be deleted: its finalizer example.com/cleanup")
     assert answer.remedy.endswith("""-p '{"metadata":{"finalizers":null}}' -n default""")

@@ -187,3 +187,11 @@ def test_a_misspelled_target_is_corrected():
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "wbe"}
     world = autoscaled(("AbleToScale", "False", "FailedGetScale", "not found"), scaleTargetRef=target)
     assert ask(world).patch.body == {"spec": {"scaleTargetRef": {"name": "web"}}}
+
+
+@pytest.mark.parametrize(("event", "is_quoted"), [("no pod reports the metric", True), ("an earlier error", False)])
+def test_the_event_is_quoted_if_it_has_the_error_of_the_condition(event, is_quoted):
+    message = "the HPA was unable to compute the replica count: no pod reports the metric"
+    world = autoscaled(("ScalingActive", "False", "FailedGetPodsMetric", message), metrics=[ORDERS])
+    world.event("HorizontalPodAutoscaler", "web", "FailedGetPodsMetric", event)
+    assert ask(world).cause == (event if is_quoted else message)

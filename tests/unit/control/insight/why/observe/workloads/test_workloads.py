@@ -127,7 +127,7 @@ def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
     assert "is not running because it is suspended" in world.why("Job", "j").answer
     ended = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
     world.change("Job", "j", spec={**job, "suspend": False, "activeDeadlineSeconds": 5}, status={"conditions": [ended]})
-    assert "it did not complete within 5 s" in world.why("Job", "j").cause
+    assert "it did not complete within 5 s" in above_evidence(world.why("Job", "j"))
     cron = {"schedule": "0 3 * * *", "suspend": True, "jobTemplate": {"spec": job}}
     world.put({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "c"}, "spec": cron})
     assert "creates no Jobs because it is suspended" in world.why("CronJob", "c").answer
