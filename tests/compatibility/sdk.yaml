@@ -717,6 +717,7 @@ steersman.networkpolicies.EVERYTHING: value
 steersman.networkpolicies.Group: 'class (pods, namespace='''', namespaces=...)'
 steersman.networkpolicies.Group.holds: '(namespace, labels, labels_of)'
 steersman.networkpolicies.INGRESS: value
+steersman.networkpolicies.INTERNAL_NETWORK: value
 steersman.networkpolicies.IPBlock: steersman.types.networking.IPBlock
 steersman.networkpolicies.LAST_PORT: value
 steersman.networkpolicies.NOBODY: value
@@ -724,11 +725,11 @@ steersman.networkpolicies.NOTHING: value
 steersman.networkpolicies.NetworkPolicy: steersman.types.networking.NetworkPolicy
 steersman.networkpolicies.NetworkPolicyPeer: steersman.types.networking.NetworkPolicyPeer
 steersman.networkpolicies.NetworkPolicyPort: steersman.types.networking.NetworkPolicyPort
-steersman.networkpolicies.ParsedNetworkPolicy: 'class (key, subjects, rules=...)'
+steersman.networkpolicies.ParsedNetworkPolicy: 'class (key, subjects, rules=..., is_internal=False)'
 steersman.networkpolicies.ParsedNetworkPolicy.groups: property
 steersman.networkpolicies.ParsedNetworkPolicy.names_ports: property
 steersman.networkpolicies.Party: 'class (address, pod='''', namespace='''', labels=..., ports=...)'
-steersman.networkpolicies.Policy: 'class (key, subjects, rules=...)'
+steersman.networkpolicies.Policy: 'class (key, subjects, rules=..., is_internal=False)'
 steersman.networkpolicies.Policy.groups: property
 steersman.networkpolicies.Policy.names_ports: property
 steersman.networkpolicies.Ports: 'class (protocol, first=0, last=65535, name='''')'

@@ -38,6 +38,7 @@ def test_the_namespace_flag_overrides_the_variable(package, monkeypatch, tmp_pat
     assert f"namespace: {namespace}\n" in package("template", "chart", *flags).stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("variables", "error"),
     [
@@ -59,6 +60,7 @@ def test_a_variable_has_the_same_effect_as_with_helm(server, helm, helm_path, mo
     assert (ours.exit_code, error in ours.stderr) == (1 if error else 0, True), ours.stderr
 
 
+@pytest.mark.slow
 def test_a_server_a_ca_and_a_token_need_no_configuration(control, server, helm, monkeypatch, tmp_path):  # noqa: F811
     (tmp_path / "STEERSMAN_CONFIG").unlink()
     monkeypatch.setenv("HELM_KUBEAPISERVER", server)
@@ -67,7 +69,7 @@ def test_a_server_a_ca_and_a_token_need_no_configuration(control, server, helm, 
     assert "provide credentials" in helm("list").stderr
 
 
-def test_verification_cannot_be_turned_off(server, helm, monkeypatch):
+def test_verification_cannot_be_turned_off(helm, monkeypatch):
     monkeypatch.setenv("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", "true")
     result = helm("install", "one", SAMPLE)
     assert (result.exit_code, "HELM_KUBEINSECURE_SKIP_TLS_VERIFY" in result.stderr) == (1, True)

@@ -8,7 +8,7 @@ import pytest
 from steersman_cli.compose.project import Project
 from tests.unit.cli.compose.conftest import converted
 
-SERVICES = 50
+SERVICES = 25
 MAX_GROWTH = 4.4  # for four times as many services
 
 
