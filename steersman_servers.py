@@ -28,7 +28,6 @@ ENTRIES: Final = {
     "steer_standby": "node.runtime.stdio.standby:main",
     "replay": "control.simulation.replay:main",
     "simulation": "control.simulation.process:main",
-    "embedded_simulation": "control.simulation.embedded:EmbeddedSimulation",
     "test_cluster": "control.testcluster.process:main",
     "backup_job": "steersman_cli.backup.scheduled:main",
     "steer_dns": "net.dns.process:main",

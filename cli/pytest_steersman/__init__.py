@@ -7,8 +7,10 @@ test asks for a cluster, and its hooks work with pytest 6.2 too.
 from __future__ import annotations
 
 import sys
+import warnings
 from collections.abc import Generator, Iterator
 from contextlib import AbstractContextManager, ExitStack
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +23,7 @@ REAL_PODS = "steersman_real_pods"
 SWITCHES = "--steersman-lab=NAME or --steersman-kubeconfig=PATH"
 
 _reset_tests: set[pytest.Item] = set()  # the running test, once the cluster has been reset for it
+_begun: set[tuple[pytest.Item, Cluster]] = set()  # the running test, with each cluster that knows of it
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -80,6 +83,8 @@ def steersman_clean_cluster(steersman_cluster: Cluster, request: pytest.FixtureR
 @pytest.hookimpl(tryfirst=True)
 def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> None:
     """Reset before a test's first fixture, so that no order of fixtures lets the reset delete their objects."""
+    if fixturedef.scope == "function":
+        _begin(request.node)
     if fixturedef.scope == "function" and "steersman_clean_cluster" in request.fixturenames:
         cluster = request.node.funcargs.get("steersman_cluster")
         if cluster is not None and cluster.simulated:
@@ -90,6 +95,11 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Non
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if item.get_closest_marker(REAL_PODS) and not _uses_real_cluster(item.config):
         item.add_marker(pytest.mark.skip(reason=f"needs real pods: run pytest with {SWITCHES}"))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    _begin(item)
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -124,6 +134,27 @@ def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
         system_pod=config.getini("steersman_system_pod"),
         probe_delays=config.getini("steersman_probe_delays"),
     )
+
+
+def _begin(test: pytest.Item) -> None:
+    """After the test, warn about the rules that it or its own fixtures have added in vain.
+
+    Those of wider fixtures exist by now. Any test may need them, so they are reported when their cluster ends.
+    """
+    testing = sys.modules.get("steersman.testing")
+    if testing is None:
+        return
+    for value in (getattr(test, "funcargs", None) or {}).values():
+        if isinstance(value, testing.Cluster) and (test, value) not in _begun:
+            _begun.add((test, value))
+            value._begin_test()  # noqa: SLF001
+            test.addfinalizer(partial(_end, test, value))
+
+
+def _end(test: pytest.Item, cluster: Cluster) -> None:
+    _begun.remove((test, cluster))
+    for message in cluster._take_unused_rules(of_test=True):  # noqa: SLF001
+        warnings.warn_explicit(message, UserWarning, test.location[0], (test.location[1] or 0) + 1)
 
 
 def _reset_around(test: pytest.Item, cluster: Cluster) -> None:

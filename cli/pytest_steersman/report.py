@@ -1,4 +1,4 @@
-"""Adds the output of `steer why` and the API's warnings to the report of a failed test."""
+"""Adds the output of `steer why`, a note on simulated pods and the API's warnings to the report of a failed test."""
 
 from __future__ import annotations
 
@@ -29,6 +29,7 @@ def amend(report: pytest.TestReport, test: pytest.Item, call: pytest.CallInfo[No
     for cluster in dict.fromkeys(value for value in fixtures.values() if isinstance(value, Cluster)):
         if report.failed and call.when != "teardown":
             _add_section(report, "steer why", _explanation(cluster))
+            _add_section(report, "simulated pods", cluster._pods_note())  # noqa: SLF001
             _add_section(report, "API warnings", _listed(_warnings(cluster)))
         elif call.when == "teardown":
             _warnings(cluster)  # the next test starts without them

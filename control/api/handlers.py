@@ -141,7 +141,7 @@ class Handlers:
 
     async def _reasons(self) -> ReasonReader:
         """Return the reader behind why, changes, trace and undo. The first call loads their rules."""
-        await features.load("control.api.writes.undoing")
+        await features.load(f"{__package__}.writes.undoing")
         if self._reason_reader is None:
             from control.api.reads.reasons import ReasonReader  # noqa: PLC0415 - loaded above
 

@@ -21,7 +21,6 @@ from typing import IO, Any, Final
 
 import msgspec
 
-import steersman_servers
 from control import admission
 from control.api.authorization import Access
 from control.api.context import ApiContext, ClusterNetwork
@@ -198,6 +197,8 @@ class _Process:
     """A simulation's process. All methods but `kill` block, and must be called from threads."""
 
     def __init__(self) -> None:
+        import steersman_servers  # noqa: PLC0415 - it changes sys.path, and a test's process loads this module
+
         self._process = subprocess.Popen(
             steersman_servers.command("simulation"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )

@@ -40,6 +40,7 @@ from steersman.types.storage import (
 
 log = logging.getLogger(__name__)
 
+SCHEDULER: Final = "scheduler"
 # Every controller: its module in this package, and its class. Controllers are described in `framework/controller.py`.
 CONTROLLERS: Final = (
     "network.announcer:Announcer",
@@ -80,8 +81,11 @@ CONTROLLERS: Final = (
 
 def load() -> None:
     """Import every controller at startup, because an upgrade may replace the files before this member leads."""
-    for reference in CONTROLLERS:
-        resolve_name(f"{__package__}.{reference}")
+    controller_classes()
+
+
+def controller_classes() -> list[Any]:
+    return [resolve_name(f"{__package__}.{reference}") for reference in CONTROLLERS]
 
 
 class ControllerManager:
@@ -93,7 +97,7 @@ class ControllerManager:
         client: calls the member's own handlers, or uses any other transport.
         options: an instance of each controller's `options` class. A controller whose options are missing is disabled.
         kinds_changed: returns an event that is set when the served kinds next change. None if they never change.
-        without: the names of controllers to disable.
+        without: the names of controllers to disable. `SCHEDULER` disables the scheduler.
         extender: external scheduling rules.
     """
 
@@ -134,7 +138,8 @@ class ControllerManager:
             assert self.scheduler is not None
             for runtime in self.runtimes:
                 group.create_task(runtime.run(), name=runtime.name)
-            group.create_task(self.scheduler.run(), name="scheduler")
+            if SCHEDULER not in self._without:
+                group.create_task(self.scheduler.run(), name=SCHEDULER)
             for recorder in self.recorders:
                 group.create_task(recorder.run(), name=f"{recorder.component} events")
             if self._kinds_changed is not None:
@@ -177,8 +182,7 @@ class ControllerManager:
         await self.informers.start(group)  # last: subscribers get the existing objects page by page, not all at once
 
     def _controllers(self, context: ControllerContext) -> Iterator[Controller[Any, Any]]:
-        for reference in CONTROLLERS:
-            controller = resolve_name(f"{__package__}.{reference}")
+        for controller in controller_classes():
             if controller.name in self._without:
                 continue
             if controller.options is None:

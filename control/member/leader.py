@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -67,6 +67,7 @@ class LeaderTasks:
     metrics_cache: MetricsCache
     prometheus: Prometheus
     backup_schedule: Part
+    paused_controllers: Callable[[], Collection[str]]
     prepared_term: int = field(default=0, init=False)  # the last term whose initialization is complete
     _controllers: ControllerManager | None = field(default=None, init=False)
 
@@ -156,7 +157,11 @@ class LeaderTasks:
         options: list[object] = [
             certificates.Options(self._sign_certificate),
             loadbalancer.Options(pool),
-            nodelifecycle.Options(self.sessions.heartbeats, lambda: self.sessions.lease.assumed_s),
+            nodelifecycle.Options(
+                self.sessions.heartbeats,
+                lambda: self.sessions.lease.assumed_s,
+                must_reconnect=self.sessions.simulate_stream is None,
+            ),
             podautoscaler.Options(
                 self.metrics_cache, self.prometheus, self._ask_adapter, self.config.autoscaler_sync_s
             ),
@@ -171,6 +176,7 @@ class LeaderTasks:
             self.context.entropy,
             options,
             kinds_changed=lambda: self.context.registry.changed,
+            without=self.paused_controllers(),
             extender=PolicyExtender(self.context, self.policies),
         )
         try:

@@ -233,7 +233,8 @@ class Parts:
         client_certificate = self.pki.certificate, self.pki.key
         substitutes = self._substitutes
         address_problem = partial(substitutes.address_problem, self.context.network) if substitutes else None
-        self.webhooks = WebhookClient(self.context, self._dial_pod, client_certificate, address_problem)
+        local_port = substitutes.local_port if substitutes else None
+        self.webhooks = WebhookClient(self.context, self._dial_pod, client_certificate, address_problem, local_port)
         self.aggregation = Aggregation(self.context, self.webhooks)
         self.custom_resources = CustomResources(self.context, self._converter)
         self.policies: PythonPolicies = PythonPolicies(
@@ -304,6 +305,7 @@ class Parts:
             metrics_cache=self.metrics_cache,
             prometheus=self.prometheus,
             backup_schedule=self.backup_schedule.lead,
+            paused_controllers=self._substitutes.paused_controllers if self._substitutes else tuple,
         )
 
     def addresses(self) -> MemberAddresses:

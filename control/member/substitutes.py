@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 
 from control.api.context import ApiContext, ClusterNetwork
@@ -25,6 +25,8 @@ class Substitutes:
         open_for_why: opens a stream for `steer why`, given the function that opens any stream.
         address_problem: returns why the member must not connect to a host, or "".
         on_warning: is told a description of the request, and the text, for each warning that a client is sent.
+        paused_controllers: returns the names of the controllers to leave out. It is asked whenever the controllers start.
+        local_port: returns the port on 127.0.0.1 that replaces the endpoints of a Service's port, or None.
     """
 
     heartbeats: Callable[[ApiContext], Heartbeats]
@@ -32,3 +34,5 @@ class Substitutes:
     open_for_why: Callable[[OpenStream, StreamFrame], Awaitable[Duplex]]
     address_problem: Callable[[ClusterNetwork, str], str]
     on_warning: Callable[[str, str], None]
+    paused_controllers: Callable[[], Collection[str]] = tuple
+    local_port: Callable[[str, str, int], int | None] | None = None

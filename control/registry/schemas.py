@@ -299,5 +299,5 @@ def _field_json_schema(field: Field, definitions: dict[str, Any]) -> dict[str, A
 @cache
 def published() -> Definitions:
     """Return the schemas that this build serves."""
-    compressed = importlib.resources.files("control.registry").joinpath("schemas.json.gz").read_bytes()
+    compressed = importlib.resources.files(__package__).joinpath("schemas.json.gz").read_bytes()
     return Definitions(gzip.decompress(compressed))

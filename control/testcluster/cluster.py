@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import copy
+import itertools
 import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable
@@ -14,6 +16,7 @@ from control.member.member import Member
 from control.member.substitutes import Substitutes
 from control.testcluster import setup, states, streams
 from control.testcluster.nodes import Nodes, SimulatedHeartbeats
+from control.testcluster.overrides import Forward, Overrides, controller_name
 from steersman._testing.protocol import Settings
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
@@ -34,12 +37,17 @@ class Cluster:
         clock = SystemClock()
         self._socket = socket.create_server((setup.HOST, 0))
         config = setup.prepare(Path(settings.directory), self._socket.getsockname()[1], clock)
+        self._overrides = Overrides()
+        self._saved_overrides = Overrides()
+        self._override_numbers = itertools.count(1)
         substitutes = Substitutes(
             heartbeats=SimulatedHeartbeats,
             open_stream=lambda target: self._nodes.open_stream(target, self._record_warning),
             open_for_why=streams.open_for_why,
             address_problem=streams.address_problem,
             on_warning=self._record_warning,
+            paused_controllers=lambda: set(self._overrides.paused.values()),
+            local_port=lambda namespace, service, port: self._overrides.local_port(namespace, service, port),  # noqa: PLW0108 - a reset replaces it
         )
         self._member = Member(config, clock, SystemEntropy(), substitutes=substitutes)
         self._nodes: Nodes = Nodes(self._member, settings)
@@ -52,6 +60,9 @@ class Cluster:
             "save": self.save,
             "reset": self.reset,
             "take_warnings": self.take_warnings,
+            "pause_controller": self.pause_controller,
+            "forward_service": self.forward_service,
+            "remove_override": self.remove_override,
             **self._nodes.calls,
         }
 
@@ -77,6 +88,7 @@ class Cluster:
         async with self._nodes.paused():
             self._saved = states.take(self._member.store)
             self._saved_nodes = self._nodes.save()
+            self._saved_overrides = copy.deepcopy(self._overrides)
             self._clean_revision = self._member.store.revision
 
     async def reset(self) -> None:
@@ -87,17 +99,47 @@ class Cluster:
         """
         async with self._nodes.paused():
             store = self._member.store
-            if store.revision == self._clean_revision:
+            has_same_controllers = self._overrides.paused == self._saved_overrides.paused
+            self._overrides = copy.deepcopy(self._saved_overrides)
+            if store.revision == self._clean_revision and has_same_controllers:
                 self._nodes.restore(self._saved_nodes)
                 return
             async with self._member.controllers_paused():
                 await states.restore(store, self._saved, lambda: self._nodes.restore(self._saved_nodes))
                 self._clean_revision = store.revision
+        await self._wait_for_controllers()
+
+    async def pause_controller(self, name: str) -> int:
+        """Return the pause's number, once the controller has stopped and its last writes are in the store."""
+        paused = controller_name(name)
+        number = next(self._override_numbers)
+        self._overrides.paused[number] = paused
+        await self._restart_controllers()
+        return number
+
+    async def forward_service(self, namespace: str, name: str, service_port: int, local_port: int) -> int:
+        number = next(self._override_numbers)
+        self._overrides.forwards[number] = Forward(namespace, name, service_port, local_port)
+        return number
+
+    async def remove_override(self, number: int) -> None:
+        """Resume a controller, or end a forward. A reset may have done so."""
+        self._overrides.forwards.pop(number, None)
+        if self._overrides.paused.pop(number, None) is not None:
+            await self._restart_controllers()
+
+    async def _restart_controllers(self) -> None:
+        """Start the controllers anew, as a new leader would."""
+        async with self._member.controllers_paused():
+            await self._member.store.commit([states.FLUSH])
+        await self._wait_for_controllers()
+
+    async def _wait_for_controllers(self) -> None:
         try:
             async with asyncio.timeout(RESTART_TIMEOUT_S):
                 await _wait_until(lambda: self._member.controllers_started)
         except TimeoutError:
-            raise ApiError("Timeout", "the controllers did not start after the reset: see member.log") from None
+            raise ApiError("Timeout", "the controllers did not start again: see member.log") from None
 
     def _record_warning(self, request: str, text: str) -> None:
         if len(self._warnings) < MAX_WARNINGS:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Hashable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from control.api.context import ApiContext
 from control.simulation.pods.checkinghost import CheckingHost
 from control.simulation.pods.host import Behavior
 from control.testcluster import rules
-from control.testcluster.rules import SIMULATE, TASK_S, Rule
-from steersman.types.core import Container, Pod
+from control.testcluster.rules import TASK_S, Rule
+from control.testcluster.usage import Usage
+from steersman._testing.protocol import SIMULATE
+from steersman.types.core import Container, Namespace, Pod
 from steersman_common.kubelet.obstacles import Obstacle, Step
 
 ALL_NAMESPACES: Final = "*"
@@ -30,6 +35,14 @@ class AddedRules:
     by_pod: dict[str, list[Rule]] = field(default_factory=dict)
 
 
+class _Candidate(NamedTuple):
+    """A rule with its key in `Usage`. `origin` describes the annotation that it comes from, if any."""
+
+    key: Hashable
+    rule: Rule
+    origin: str = ""
+
+
 class SteeredHost(CheckingHost):
     """Its steps take just long enough for a watch to see each of them."""
 
@@ -41,6 +54,7 @@ class SteeredHost(CheckingHost):
     def __init__(self, context: ApiContext) -> None:
         super().__init__(context)
         self.added = AddedRules()
+        self.usage = Usage()
 
     def behavior(self, pod: Pod, container: Container, run: int) -> Behavior:
         default = super().behavior(pod, container, run)
@@ -50,7 +64,28 @@ class SteeredHost(CheckingHost):
             candidates = self._rules(pod)
         except ValueError:  # `warning` reports it
             return default
-        return rules.apply(default, [rule for rule in candidates if rule.selects(pod, container, run)])
+        for key, rule, origin in candidates:
+            if origin:
+                self.usage.add_rule(key, rule, origin)
+            self.usage.try_rule(key, pod, container)
+        return rules.apply(default, [rule for _, rule, _ in candidates if rule.selects(pod, container, run)])
+
+    def started(self, pod: Pod) -> None:
+        self.usage.add_pod(pod, never_finishes=self.never_finishes(pod))
+
+    def never_finishes(self, pod: Pod) -> bool:
+        """Whether a real pod like this one would finish with its programs, but this one keeps running."""
+        if pod.spec.restart_policy == "Always":
+            return False
+        return any(self.behavior(pod, container, 0).run_s == math.inf for container in pod.spec.containers)
+
+    def expect_rules_of(self, namespace: Namespace) -> None:
+        """Record the rules in a namespace's new annotation, because no pod may ever ask for them."""
+        with suppress(ValueError):  # its pods report it
+            for key, rule, origin in _annotated(
+                namespace.metadata.annotations, "namespace", namespace.name, namespace.uid
+            ):
+                self.usage.add_rule(key, rule, origin, again=True)
 
     def container_obstacle(self, pod: Pod, container: Container, pod_ip: str) -> Obstacle | None:
         if problem := self.warning(pod):
@@ -64,23 +99,24 @@ class SteeredHost(CheckingHost):
             return str(error)
         return ""
 
-    def _rules(self, pod: Pod) -> list[Rule]:
+    def _rules(self, pod: Pod) -> list[_Candidate]:
         """Return the rules that may concern a pod, the most specific last. Raises ValueError."""
-        namespace = self._context.find("Namespace", "", pod.namespace) or {"metadata": {}}
-        added = self.added.by_number.values()
-        return [
-            *_annotated(namespace["metadata"].get("annotations", {}), f"namespace {pod.namespace}"),
-            *(rule for scope, rule in added if scope in (ALL_NAMESPACES, pod.namespace)),
-            *_annotated(pod.metadata.annotations, f"pod {pod.name}"),
-            *self.added.by_pod.get(pod.uid, ()),
-        ]
+        namespace = (self._context.find("Namespace", "", pod.namespace) or {}).get("metadata", {})
+        candidates = _annotated(namespace.get("annotations", {}), "namespace", pod.namespace, namespace.get("uid", ""))
+        for number, (scope, rule) in self.added.by_number.items():
+            if scope in (ALL_NAMESPACES, pod.namespace):
+                candidates.append(_Candidate(number, rule))
+        owner = pod.metadata.controller  # a template's rule may be meant for only one of its pods
+        candidates += _annotated(pod.metadata.annotations, "pod", pod.name, owner.uid if owner else pod.uid)
+        return candidates + [_Candidate(None, rule) for rule in self.added.by_pod.get(pod.uid, ())]
 
 
-def _annotated(annotations: dict[str, str], owner: str) -> tuple[Rule, ...]:
+def _annotated(annotations: dict[str, str], kind: str, name: str, uid: str) -> list[_Candidate]:
     try:
-        return rules.parse_annotation(annotations.get(SIMULATE, ""))
+        parsed = rules.parse_annotation(annotations.get(SIMULATE, ""))
     except ValueError as error:
-        raise ValueError(f"the annotation {SIMULATE} of {owner} is invalid: {error}") from None
+        raise ValueError(f"the annotation {SIMULATE} of {kind} {name} is invalid: {error}") from None
+    return [_Candidate((uid, rule), rule, f"in the annotation of {kind} {name}") for rule in parsed]
 
 
 def _is_task(pod: Pod) -> bool:

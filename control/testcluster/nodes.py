@@ -23,16 +23,16 @@ from control.registry.kinds.metrics import NODE_METRICS, POD_METRICS
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.streams import Target
 from control.simulation.kubelets import RETRY_S, Kubelets
-from control.testcluster import nodestatus, rules, streams
-from control.testcluster.host import SteeredHost
+from control.testcluster import nodestatus, rules, streams, usage
+from control.testcluster.host import ALL_NAMESPACES, SteeredHost
 from control.testcluster.setup import NODE_RANGE
 from control.views.kinds import Pod
 from steersman import ApiError, Cache
-from steersman._testing.protocol import Settings
+from steersman._testing.protocol import SIMULATE, Settings
 from steersman.clock import rfc3339
 from steersman.document import Document
 from steersman.errors import bad_request
-from steersman.types import Namespace, Node
+from steersman.types import Namespace, Node, core
 from steersman_common.volumes.trash import ERASING, TrashedVolume
 
 log = logging.getLogger(__name__)
@@ -94,6 +94,9 @@ class Nodes:
             "remove_rule": self.remove_rule,
             "print_log": self.print_log,
             "steer": self.steer,
+            "begin_test": self.begin_test,
+            "take_unused_rules": self.take_unused_rules,
+            "pods_note": self.pods_note,
         }
 
     def open_stream(self, target: Target, warn: Callable[[str, str], None]) -> streams.LogStream:
@@ -151,9 +154,12 @@ class Nodes:
 
     # --- what agents write, besides their pods ---
 
-    def _namespace_changed(self, _old: Namespace | None, new: Namespace | None) -> None:
-        if new is not None:
-            self._kubelets.wake(new.name)  # its annotation may have changed
+    def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
+        if new is None:
+            return
+        if old is None or old.metadata.annotations.get(SIMULATE) != new.metadata.annotations.get(SIMULATE):
+            self._host.expect_rules_of(new)
+            self._kubelets.wake(new.name)
 
     def _node_changed(self, old: Node | None, new: Node | None) -> None:
         node = new or old
@@ -235,6 +241,8 @@ class Nodes:
             self._host.added.by_pod.setdefault(uid, []).append(rule)
         else:
             self._host.added.by_number[number] = (namespace, rule)
+            scope = "all namespaces" if namespace == ALL_NAMESPACES else f"namespace {namespace}"
+            self._host.usage.add_rule(number, rule, f"of `simulate_pods` for {scope}")
         await self._apply_rules()
         return number
 
@@ -253,3 +261,21 @@ class Nodes:
             raise bad_request(f"container {container} of pod {name} is not running: give it a log with `simulate_pods`")
         simulated.runs[-1].print(text, self._context.clock.now())
         await self._kubelets.act()  # wakes those who follow the log
+
+    async def begin_test(self) -> None:
+        self._host.usage.begin_test()
+
+    async def take_unused_rules(self, of_test: bool) -> list[str]:
+        return self._host.usage.take_unused_rules(of_test=of_test)
+
+    async def pods_note(self) -> str:
+        """Describe the pods that started during this test, and those that are still running."""
+        pods = dict(self._host.usage.pods)
+        for pod in map(core.Pod.from_dict, self._context.objects("Pod", "")):
+            namespace = Namespace.from_dict(self._context.find("Namespace", "", pod.namespace) or {})
+            if pod.status.phase == "Running" and not pod.deleting and not namespace.deleting:
+                pods[pod.key] = self._host.never_finishes(pod)
+            elif pod.finished and pod.key in pods:
+                pods[pod.key] = False
+        pods.pop("kube-system/placeholder", None)
+        return usage.pods_note(pods, streams.HOW_TO_SWITCH)

@@ -1,7 +1,7 @@
 """Rules, with which a test decides what simulated containers do.
 
 A rule has selectors, which must all match, and settings. A later rule overrides the settings that it names, and adds
-to the log. Rules come from the SDK, and as YAML or JSON from the annotation `SIMULATE`.
+to the log. Rules come from the SDK, and as YAML or JSON from the annotation steersman.io/simulate.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from control.simulation.pods.host import Behavior
 from steersman import goyaml, selectors
 from steersman.types.core import Container, Pod
 
-SIMULATE: Final = "steersman.io/simulate"  # on a pod or a Namespace
 TASK_S: Final = 0.5  # how long a container runs before it exits, unless a rule gives the time
 
 Seconds = Annotated[float, msgspec.Meta(ge=0)]

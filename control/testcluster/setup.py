@@ -20,7 +20,7 @@ USER: Final = "kubernetes-admin"  # as in kubeadm and kind
 # These ranges are reserved for documentation, so no real host has such an address.
 NODE_RANGE: Final = "192.0.2.0/24"
 LOAD_BALANCER_RANGE: Final = "203.0.113.0/24"
-NODE_LEASE_S: Final = 4.0  # the shortest. In a new cluster, no node counts as lost before a lease has passed
+NODE_LEASE_S: Final = 4.0  # the shortest
 
 
 def prepare(directory: Path, port: int, clock: Clock) -> MemberConfig:

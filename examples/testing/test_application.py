@@ -20,9 +20,10 @@ CHART = HERE.parent / "chart"
 
 @pytest.fixture
 def operator(steersman_cluster: Cluster, steersman_namespace: str) -> Iterator[None]:
-    """Run the operator on this machine, for the test's namespace."""
+    """Run the operator on this machine, for the test's namespace, with the permissions in rbac.yaml."""
+    account = steersman_cluster.service_account("migrations", "default")
     command = ["kopf", "run", "--standalone", "--namespace", steersman_namespace, HERE / "migrations.py"]
-    with subprocess.Popen([sys.executable, "-m", *command], env=steersman_cluster.env) as process:
+    with subprocess.Popen([sys.executable, "-m", *command], env=account.env) as process:
         yield
         process.terminate()
 

@@ -20,6 +20,8 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
+import sys
+import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -27,11 +29,13 @@ from typing import Any, Final
 
 from steersman import controller
 from steersman._client.thread import shared_thread
+from steersman._testing import servers as _servers
 from steersman._testing.cluster import Cluster as Cluster  # noqa: PLC0414 - exported
 from steersman._testing.cluster import NotSimulatedError as NotSimulatedError  # noqa: PLC0414
 from steersman._testing.cluster import existing_cluster as existing_cluster  # noqa: PLC0414
 from steersman._testing.cluster import local_cluster as local_cluster  # noqa: PLC0414
 from steersman._testing.process import require_servers as _require_servers
+from steersman._testing.protocol import SIMULATE as _SIMULATE
 from steersman.client import AsyncClient
 from steersman.controller import _simulated
 from steersman.deprecation import renamed_names
@@ -123,20 +127,33 @@ def simulated_cluster(
     Raises:
         RuntimeError: the servers are not installed.
     """
-    _require_servers()
-    import steersman_servers  # noqa: PLC0415 - only this needs them
-
+    servers = _require_servers()
     caller = {"user": "test", "groups": ["system:masters"]}
     settings = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
     start = json.dumps(settings).encode()
     if controllers := tuple(controllers):
-        running = _in_this_process(steersman_servers.embedded_simulation(start), controllers)
+        running = _in_this_process(_servers.embedded_simulation(servers)(start), controllers)
     else:
-        running = _in_subprocess(steersman_servers.command("simulation"), start)
+        running = _in_subprocess([sys.executable, servers, "simulation"], start)
     with running as cluster:
         for file in policies:
             _apply(cluster, Path(file))
         yield cluster
+        _warn_about_rules(cluster)
+
+
+def _warn_about_rules(cluster: SimulatedCluster) -> None:
+    """Warn about the annotations that only `local_cluster` acts on."""
+    for kind in ("namespaces", "pods"):
+        for document in cluster.client.list(kind, ""):
+            metadata = document["metadata"]
+            if _SIMULATE in metadata.get("annotations", ()):
+                warnings.warn(
+                    f"the rule in the annotation {_SIMULATE} of {kind}/{metadata['name']} matched no container, because "
+                    "`simulated_cluster` has no rules: use `local_cluster` or the fixture `steersman_cluster`",
+                    stacklevel=4,
+                )
+                break
 
 
 @contextmanager

@@ -957,13 +957,16 @@ steersman.testing.Cluster.crash_pod: '(name, namespace=None, *, container='''', 
 steersman.testing.Cluster.env: property
 steersman.testing.Cluster.fail_pod: '(name, namespace=None, *, exit_code=1)'
 steersman.testing.Cluster.finish_pod: '(name, namespace=None)'
+steersman.testing.Cluster.forward_service: '(name, namespace=''default'', *, local_port, service_port=None)'
 steersman.testing.Cluster.lose_node: (name)
 steersman.testing.Cluster.namespace: ()
+steersman.testing.Cluster.pause_controller: (name)
 steersman.testing.Cluster.print_log: '(name, namespace=None, *, text, container='''')'
 steersman.testing.Cluster.recover_node: (name)
 steersman.testing.Cluster.recover_pod: '(name, namespace=None)'
 steersman.testing.Cluster.reset: ()
 steersman.testing.Cluster.save: ()
+steersman.testing.Cluster.service_account: '(name, namespace=''default'')'
 steersman.testing.Cluster.set_pod_ready: '(name, namespace=None, *, ready, container='''')'
 steersman.testing.Cluster.simulate_pods: '(namespace, *, labels='''', image='''', container='''', first_runs=None, exit_code=None, run_seconds=None, keep_running=False, reason=None, message=None, ready=None, log='''', pull_error=None, stop_seconds=None)'
 steersman.testing.Cluster.take_warnings: ()

@@ -62,6 +62,7 @@ class WebhookClient:
         dial: opens a connection to a pod's port; None: pods can't be reached.
         identity: the files of the certificate and the key that `opened` presents.
         address_problem: returns why a host must not be called, or "".
+        local_port: returns the port on 127.0.0.1 that replaces the endpoints of a Service's port, or None.
     """
 
     def __init__(
@@ -70,11 +71,13 @@ class WebhookClient:
         dial: Dial | None,
         identity: tuple[Path, Path] | None = None,
         address_problem: Callable[[str], str] | None = None,
+        local_port: Callable[[str, str, int], int | None] | None = None,
     ) -> None:
         self._context = context
         self._identity = identity
         self._dial = dial
         self._address_problem = address_problem
+        self._local_port = local_port
         self._session: aiohttp.ClientSession | None = None
 
     async def post(self, config: Mapping[str, Any], body: bytes, timeout_s: float) -> bytes:
@@ -223,7 +226,11 @@ class WebhookClient:
             raise WebhookError(f'service "{name}" not found')
         spec = service["spec"]
         matching = [service_port for service_port in spec.get("ports", ()) if service_port.get("port") == port]
-        if spec.get("type") == "ExternalName":
+        is_external = spec.get("type") == "ExternalName"
+        local_port = self._local_port(namespace, name, port) if self._local_port is not None else None
+        if local_port is not None and (matching or is_external):
+            return Endpoint("", "127.0.0.1", local_port)
+        if is_external:
             return Endpoint("", spec["externalName"], port)
         if not matching:
             raise WebhookError(f'no service port {port} found for service "{name}"')

@@ -330,10 +330,12 @@ class Options:
     Attributes:
         heartbeats: the time of each node's last heartbeat.
         lease: returns the longest lease that any agent may hold, in seconds. It changes with the size of the cluster.
+        must_reconnect: whether nodes need time to reach a new leader. Simulated nodes do not.
     """
 
     heartbeats: Heartbeats
     lease: Callable[[], float] = lambda: LEASE_S
+    must_reconnect: bool = True
 
 
 class NodeLifecycle(Controller[str, View]):
@@ -350,7 +352,7 @@ class NodeLifecycle(Controller[str, View]):
         self._heartbeats = options.heartbeats
         self._clock = context.clock
         self._lease = options.lease
-        self._started_at = self._clock.monotonic()
+        self._started_at = self._clock.monotonic() if options.must_reconnect else -math.inf
         self._missing: dict[str, float] = {}
         self._claims = context.cache(PersistentVolumeClaim)
         self._zones = Zones()

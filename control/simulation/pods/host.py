@@ -84,6 +84,9 @@ class Host:
         """Return the resources of the pod's node."""
         return UNLIMITED
 
+    def started(self, pod: Pod) -> None:
+        """Called when a pod has its sandbox, and its containers are about to start."""
+
     def warning(self, pod: Pod) -> str:  # noqa: ARG002
         """Return why the pod is not simulated as its annotations ask, or ""."""
         return ""

@@ -129,6 +129,7 @@ class SimulatedPod:
         local.unsupported = obstacle.message if obstacle is not None and obstacle.step is Stage.FEATURES else ""
         if obstacle is None:
             local.sandbox_ready, local.ip = True, self.ip
+            step.host.started(step.pod)
         elif obstacle.step is Stage.SANDBOX:
             self._warn(step, obstacle.reason, f"Failed to create pod sandbox: {obstacle.message}")
         else:

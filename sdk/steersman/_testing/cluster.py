@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import tempfile
+import warnings
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
 from steersman import config
 from steersman import kubeconfig as kubeconfigs
-from steersman._testing import installing
+from steersman._testing import accounts, installing
 from steersman._testing.environment import environment
 from steersman._testing.process import ClusterProcess
 from steersman._testing.protocol import KUBECONFIG, Settings
 from steersman._testing.rest import RestClient
-from steersman._testing.steering import Steering
+from steersman._testing.steering import Override, Steering
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.sync import Client
@@ -95,6 +96,46 @@ class Cluster(Steering):
                 if error.reason not in ("NotFound", "Conflict"):  # these mean that it was deleted or replaced
                     raise
 
+    def service_account(self, name: str, namespace: str = "default") -> accounts.AccountAccess:
+        """Return a `kubeconfig` and an `env` with only the permissions of an existing service account.
+
+        They work until the account is deleted, for a day at most.
+
+        Raises:
+            ApiError: the account does not exist.
+        """
+        return accounts.access(self._rest, self.kubeconfig, namespace, name)
+
+    def pause_controller(self, name: str) -> Override:
+        """Stop a built-in controller, such as "deployment", "job" or "scheduler", so that a test can write its statuses.
+
+        Raises:
+            ApiError: there is no such controller. The message lists the names.
+        """
+        return self._override(self._call("pause_controller", name=name))
+
+    def forward_service(
+        self, name: str, namespace: str = "default", *, local_port: int, service_port: int | None = None
+    ) -> Override:
+        """Send the API server's calls of a Service to a port on 127.0.0.1: those of webhooks and aggregated APIs.
+
+        As in a real cluster, the Service must exist by then, and the certificate must be for NAME.NAMESPACE.svc.
+
+        Args:
+            name: The Service's name.
+            namespace: The Service's namespace.
+            local_port: The port at which the test serves HTTPS.
+            service_port: Only this port of the Service. The default is all of them.
+        """
+        for port in (local_port, service_port):
+            if port is not None and not 0 < port < 1 << 16:
+                raise ValueError(f"a port must be between 1 and 65535, but is {port}")
+        ports = {"local_port": local_port, "service_port": service_port or 0}
+        return self._override(self._call("forward_service", namespace=namespace, name=name, **ports))
+
+    def _override(self, number: int) -> Override:
+        return Override(lambda: self._call("remove_override", number=number))
+
     def save(self) -> None:
         """Make the present state the one that `reset` returns to. On an existing cluster, this does nothing."""
         if self.simulated:
@@ -104,7 +145,7 @@ class Cluster(Steering):
         """Return to the saved state, which at first is the state after the start, with `manifests` installed.
 
         Clients stay connected. Their watches get an event for each object that is deleted, changed or brought back.
-        Finalizers and webhooks are bypassed.
+        Finalizers and webhooks are bypassed. Rules, paused controllers and forwarded Services are reset too.
 
         Raises:
             NotSimulatedError: this is an existing cluster, which is never reset.
@@ -114,6 +155,23 @@ class Cluster(Steering):
     def take_warnings(self) -> list[str]:
         """Return the warnings that the API has sent to any client since the last call. An existing cluster gives none."""
         return self._call("take_warnings") if self.simulated else []
+
+    def _begin_test(self) -> None:
+        """Tell the cluster that its present rules are not those of the test that follows."""
+        with suppress(RuntimeError):  # the cluster is real, or has ended
+            self._call("begin_test")
+
+    def _take_unused_rules(self, *, of_test: bool = False) -> list[str]:
+        """Return a warning for each rule that has matched no container, and has not been reported."""
+        with suppress(RuntimeError):
+            return list(self._call("take_unused_rules", of_test=of_test))
+        return []
+
+    def _pods_note(self) -> str:
+        """Return what the simulated pods of a failed test do not do, or ""."""
+        with suppress(RuntimeError):
+            return str(self._call("pods_note"))
+        return ""
 
     def _check_running(self) -> None:
         """Raise RuntimeError, with the end of its log, if the cluster's process has ended."""
@@ -159,7 +217,14 @@ def local_cluster(
         if documents:
             installing.install(cluster._rest, documents)
             cluster.save()
-        yield cluster
+        try:
+            yield cluster
+        except Exception as error:
+            for note in filter(None, (*cluster._take_unused_rules(), cluster._pods_note())):
+                error.add_note(note)
+            raise
+        for message in cluster._take_unused_rules():
+            warnings.warn(message, stacklevel=3)
 
 
 @contextmanager

@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 
 KUBECONFIG: Final = "kubeconfig"  # the file's name in the cluster's directory
+SIMULATE: Final = "steersman.io/simulate"  # on a pod or a Namespace: rules for containers
 LOST: Final = "steersman.io/simulate-lost"  # on a Node, "true": it has lost power
 UNSAFE_SYSCTLS: Final = "steersman.io/simulate-unsafe-sysctls"  # on a Node: as the flag --allowed-unsafe-sysctls
 

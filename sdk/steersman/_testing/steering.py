@@ -23,14 +23,14 @@ TIMEOUT_S: Final = 30.0  # the effects take a fraction of a second, unless the p
 UNREADY_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
-class PodRule:
-    """A rule from `Cluster.simulate_pods`. It applies until `remove`, the end of its `with` block, or a reset."""
+class Override:
+    """A paused controller, a forwarded Service or a rule. It applies until `remove`, the end of its `with` block, or a reset."""
 
     def __init__(self, remove: Callable[[], object]) -> None:
         self._remove = remove
 
     def remove(self) -> None:
-        """Remove the rule. Pods that have not finished recover at once."""
+        """Undo the override."""
         self._remove()
 
     def __enter__(self) -> Self:
@@ -38,6 +38,10 @@ class PodRule:
 
     def __exit__(self, *_: object) -> None:
         self.remove()
+
+
+class PodRule(Override):
+    """A rule from `Cluster.simulate_pods`. Once it is removed, pods that have not finished recover at once."""
 
 
 class Steering:

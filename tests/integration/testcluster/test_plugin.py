@@ -36,6 +36,24 @@ TESTS = """
         steersman_cluster._rest.request("GET", "/api/v1/endpoints")
         assert False
 
+    @pytest.fixture(scope="module")
+    def wide_rules(steersman_cluster):
+        steersman_cluster.simulate_pods("*", image="used-later", log="hello")
+        steersman_cluster.simulate_pods("*", image="never-used", log="hello")
+
+    def test_rule_matches_nothing(steersman_cluster, steersman_namespace, wide_rules):
+        steersman_cluster.simulate_pods(steersman_namespace, image="migrate:*", exit_code=1)
+        spec = {"containers": [{"name": "c", "image": "shop/migrate:1"}]}
+        create(steersman_cluster, "Pod", "migrate", steersman_namespace, spec=spec)
+        steersman_cluster.client.wait("pods", "migrate", "Ready", steersman_namespace)
+
+    def test_waits_for_an_exit(steersman_cluster, steersman_namespace, wide_rules):
+        spec = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "used-later"}]}
+        create(steersman_cluster, "Pod", "task", steersman_namespace, spec=spec)
+        steersman_cluster.client.wait("pods", "task", "Ready", steersman_namespace)
+        steersman_cluster.client.delete("pods", "task", steersman_namespace)
+        raise TimeoutError
+
     def test_clean(settings, steersman_clean_cluster):
         names = {item["metadata"]["name"] for item in steersman_clean_cluster.client.list("configmaps", "default")}
         assert names == {"kube-root-ca.crt", "settings"}
@@ -134,3 +152,23 @@ def test_a_tilde_in_the_kubeconfigs_path_is_the_home_directory(tmp_path: Path, m
 
 def test_an_empty_option_does_not_select_simulated_pods(tmp_path: Path):
     assert "--steersman-kubeconfig must not be empty" in run_pytest(tmp_path, TESTS, "--steersman-kubeconfig=")
+
+
+def test_a_rule_that_matched_nothing_is_a_warning_of_its_test(output: str):
+    warning = output.partition("warnings summary")[2].partition("test_rule_matches_nothing")[2].partition("\n\n")[0]
+    assert '{"image":"migrate:*","exitCode":1}' in warning
+    assert "did not match container c of pod migrate (image shop/migrate:1)" in warning
+    assert "never-used" not in warning
+
+
+def test_the_rules_of_a_wider_fixture_are_judged_after_all_tests(output: str):
+    assert output.count('the rule {"image":"never-used"') == 1
+    assert 'the rule {"image":"used-later"' not in output
+
+
+def test_a_failed_test_is_told_that_its_pods_neither_answer_nor_finish(output: str):
+    assert output.count("- simulated pods -") == 1  # the other failed test started no pod
+    note = section(output, "simulated pods")
+    assert "never answer" in note
+    assert "/task" in note.partition("never finish")[2]
+    assert "/migrate" not in note

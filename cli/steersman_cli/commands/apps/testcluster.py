@@ -16,6 +16,7 @@ import click
 from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option
 from steersman_cli.framework.servers import require_servers
 from steersman_cli.framework.session import Session
+from steersman_common.text.terminal import printable
 
 if TYPE_CHECKING:
     from steersman.testing import Cluster
@@ -73,7 +74,14 @@ def start(
         with local_cluster(
             nodes=nodes, manifests=manifests, system_pod=system_pod, probe_delays=probe_delays
         ) as cluster:
-            return _run(cluster, command, parent) if command else _serve(cluster, parent)
+            try:
+                code = _run(cluster, command, parent) if command else _serve(cluster, parent)
+            finally:
+                for message in cluster._take_unused_rules():  # noqa: SLF001
+                    click.echo(f"Warning: {printable(message)}", err=True)
+            if code and (note := cluster._pods_note()):  # noqa: SLF001
+                click.echo(note, err=True)
+            return code
     except RuntimeError as error:
         raise click.ClickException(str(error)) from None
 
