@@ -102,6 +102,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     "control/simulation/": (
         "sim/simulation",
         "integration/api/test_simulations.py",
+        "integration/testcluster/test_pod_table.py",
         "e2e/clients/test_simulated_cluster.py",
     ),
     "control/store/": ("sim/store", "sim/test_linearizability.py", "integration/store"),
@@ -185,7 +186,13 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_COMMON}/checks/": ("integration/doctor",),
     f"{_COMMON}/process/eventloop": ("integration/test_eventloop.py",),
     f"{_COMMON}/images/": ("integration/images", "integration/runtime/test_pull.py"),
-    f"{_COMMON}/kubelet/": ("integration/runtime/test_nested_mounts.py", "sim/controllers", *_POD_LIFECYCLE),
+    f"{_COMMON}/kubelet/": (
+        "integration/runtime/test_nested_mounts.py",
+        "integration/testcluster/test_pod_table.py",
+        "e2e/workloads/test_pod_table.py",
+        "sim/controllers",
+        *_POD_LIFECYCLE,
+    ),
     f"{_COMMON}/network/networkpolicies": ("integration/net/test_networkpolicies.py",),
     f"{_COMMON}/volumes/": ("integration/volumes",),
     "sdk/": ("sim/sdk", "integration/api/test_member.py", "integration/clients", "e2e/clients/test_sdk.py"),
