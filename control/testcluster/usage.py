@@ -36,7 +36,7 @@ class _Unused:
         fields = {name: value for name, value in msgspec.to_builtins(self.rule).items() if _is_set(name, value)}
         text = f"the rule {msgspec.json.encode(fields).decode()} {self.origin} matched no container"
         if not self.others:
-            return f"{text}: no pod started there while it applied"
+            return f"{text}: no pod ran there while it applied"
         return f"{text}: correct its labels, image or container. It did not match {', '.join(self.others)}"
 
 

@@ -17,6 +17,7 @@ from tests.support.patience import PATIENCE_S
 
 SWITCH = "--steersman-lab"
 CONFIG_MAP_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
+has_unused_rule = pytest.mark.filterwarnings("ignore:the rule .* matched no container")
 
 
 def pod_spec(container=None, **spec):
@@ -123,6 +124,7 @@ def test_rule_fails_a_future_job(cluster):
     assert pod.status.container_statuses[0].state.terminated.exit_code == 3
 
 
+@has_unused_rule
 def test_rule_for_a_missing_namespace_warns(cluster):
     with pytest.warns(UserWarning, match="the namespace defualt does not exist"):
         cluster.simulate_pods("defualt", exit_code=1)
@@ -152,6 +154,7 @@ def test_pod_recovers_when_its_rule_is_removed(cluster):
     assert wait_for_pod(cluster).status.phase == "Running"
 
 
+@has_unused_rule
 def test_reset_removes_rules(cluster):
     cluster.simulate_pods("*", exit_code=1)
     cluster.reset()
@@ -255,6 +258,7 @@ def test_pod_is_deleted_even_if_its_final_status_is_refused(cluster):
     assert not cluster.client.list(Pod, "default")
 
 
+@has_unused_rule
 def test_status_that_the_test_writes_is_kept(cluster):
     create_pod(cluster, restartPolicy="Never")
     wait_for_pod(cluster)
