@@ -29,4 +29,4 @@ def nested_mounts(pod: Pod) -> Iterator[str]:
         outer = {PurePosixPath("/", mount.mount_path) for mount in container.volume_mounts if mount.name in written}
         for mount in container.volume_mounts:
             if not outer.isdisjoint(PurePosixPath("/", mount.mount_path).parents):
-                yield f"could not mount {mount.mount_path} inside a read-only volume of container {container.name}"
+                yield f"may fail to mount {mount.mount_path} inside a read-only volume of container {container.name}"
