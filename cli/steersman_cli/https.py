@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 
-from steersman import _validity
+from steersman import _https, _validity
 from steersman._tokens import LoginError
 from steersman.config import ClusterConfig, ConfigError
 
@@ -13,12 +13,9 @@ def tls_context(cluster: ClusterConfig) -> ssl.SSLContext:
     """TLS settings with the cluster's CA and the client certificate, if there is one. Raises ConfigError."""
     _validity.check_not_expired(cluster.certificate)
     try:
-        tls = ssl.create_default_context(cafile=str(cluster.ca))
-        if cluster.certificate is not None:
-            tls.load_cert_chain(cluster.certificate, cluster.key)
+        return _https.tls_context(cluster)
     except OSError as error:
         raise ConfigError(f"the certificates of cluster {cluster.name} cannot be used: {error}") from None
-    return tls
 
 
 def token_of(cluster: ClusterConfig) -> str:

@@ -20,6 +20,7 @@ import grpc
 import grpc.aio
 import msgspec
 
+from steersman import _trust
 from steersman._files import write_atomically
 from steersman._validity import Validity, validity_of_pem
 from steersman.errors import ApiError
@@ -103,21 +104,13 @@ def server_chain(host: str, port: int) -> list[bytes]:
     """Return the DER certificates that a TLS server presents, without verifying them."""
     import socket  # noqa: PLC0415 - needed once in a node's life
 
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
+    context = _trust.context(None)
     context.set_alpn_protocols(["h2"])
     with (
         socket.create_connection((host, port), timeout=CONNECT_TIMEOUT_S) as raw,
         context.wrap_socket(raw, server_hostname=host) as tls_socket,
     ):
-        # get_unverified_chain is public since Python 3.13 and returns DER. The older private method returns objects.
-        public_method = getattr(tls_socket, "get_unverified_chain", None)
-        chain = (public_method or tls_socket._sslobj.get_unverified_chain)()  # type: ignore[attr-defined]  # noqa: SLF001
-        return [
-            entry if isinstance(entry, bytes) else ssl.PEM_cert_to_DER_cert(entry.public_bytes())
-            for entry in chain or ()
-        ]
+        return _trust.unverified_chain(tls_socket)
 
 
 def pinned(chain: list[bytes], ca_hash: str) -> bytes:

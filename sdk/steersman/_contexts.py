@@ -14,6 +14,7 @@ import shutil
 import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -26,10 +27,14 @@ _PATH_KEYS: Final = ("certificate-authority", "client-certificate", "client-key"
 _EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
 _DESCRIPTORS: Final = Path("/proc/self/fd")
 _TEMPORARY_NAME: Final = "from-kubeconfig.pem"
-_UNSUPPORTED: Final = {
-    "insecure-skip-tls-verify": "set certificate-authority instead",
-    "proxy-url": "set the variable HTTPS_PROXY instead",
-}
+
+
+class Trust(Enum):
+    """What the server's certificate is verified with."""
+
+    CA = auto()
+    SYSTEM = auto()  # the kubeconfig names no CA
+    NOTHING = auto()  # insecure-skip-tls-verify
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,12 +45,15 @@ class Login:
         user: the user's entry, with absolute paths.
         impersonation: headers in lower case.
         server_name: the name to expect in the server's certificate, if not the URL's host.
+        presented_name: with `Trust.NOTHING`, a name that is in the certificate. gRPC always checks one.
     """
 
     user: Document = field(repr=False)
     tokens: TokenSource | None
     impersonation: tuple[tuple[str, str], ...]
     server_name: str
+    trust: Trust = Trust.CA
+    presented_name: str = ""
 
 
 class Context(NamedTuple):
@@ -57,6 +65,12 @@ class Context(NamedTuple):
     certificate: Path | None
     key: Path | None
     login: Login
+
+
+class _Anchor(NamedTuple):
+    trust: Trust
+    certificates: Path
+    presented_name: str = ""
 
 
 def is_kubeconfig(document: object) -> bool:
@@ -73,14 +87,11 @@ def select(files: Mapping[Path, Document], name: str) -> Context:
     context = _entry(files, "context", name)
     cluster = _entry(files, "cluster", context.get("cluster", ""))
     user = _entry(files, "user", context.get("user", ""))
-    for key, advice in _UNSUPPORTED.items():
-        if cluster.get(key):
-            raise LoginError(f"{key} is not supported: {advice}")
+    if cluster.get("proxy-url"):
+        raise LoginError("proxy-url is not supported: set the variable HTTPS_PROXY instead")
     server = str(cluster.get("server") or "").rstrip("/")
     address = _address(server)
-    ca = _file(cluster, "certificate-authority")
-    if ca is None:
-        raise LoginError(f'cluster "{context["cluster"]}" has no certificate-authority')
+    trust, ca, presented_name = _anchor(cluster, server)
     certificate, private_key = _file(user, "client-certificate"), _file(user, "client-key")
     if (certificate is None) != (private_key is None):
         raise LoginError(f'user "{context["user"]}" needs both client-certificate and client-key')
@@ -88,12 +99,12 @@ def select(files: Mapping[Path, Document], name: str) -> Context:
     if tokens is None and certificate is None:
         if not user.get("exec"):
             raise LoginError(f'user "{context["user"]}" has no client certificate, token or exec plug-in')
-        tokens = _plugin(json.dumps([user["exec"], _cluster_info(cluster, ca)]))
+        tokens = _plugin(json.dumps([user["exec"], _cluster_info(cluster, trust, ca)]))
         credential = tokens.current()
         if credential.certificate:  # the server ignores a token if there is a client certificate
             certificate, private_key = _in_memory(credential.certificate.encode()), _in_memory(credential.key.encode())
             tokens = None
-    login = Login(user, tokens, _impersonation(user), cluster.get("tls-server-name") or "")
+    login = Login(user, tokens, _impersonation(user), cluster.get("tls-server-name") or "", trust, presented_name)
     return Context(name, server, address, context.get("namespace") or "default", ca, certificate, private_key, login)
 
 
@@ -126,6 +137,35 @@ def _address(server: str) -> str:
     raise LoginError(f"the server must be a URL such as https://HOST:6443, not {server!r}")
 
 
+def _anchor(cluster: Document, server: str) -> _Anchor:
+    """Return the certificates to trust. With insecure-skip-tls-verify, this connects to the server to fetch them."""
+    ca = _file(cluster, "certificate-authority")
+    is_insecure = cluster.get("insecure-skip-tls-verify") or False
+    if not isinstance(is_insecure, bool):
+        raise LoginError(f"insecure-skip-tls-verify must be true or false, not {is_insecure!r}")
+    if ca is not None and is_insecure:
+        raise LoginError(
+            "specifying a root certificates file with the insecure flag is not allowed: remove "
+            "insecure-skip-tls-verify or certificate-authority"
+        )
+    if ca is not None:
+        return _Anchor(Trust.CA, ca)
+    from steersman import _trust  # noqa: PLC0415 - loads ssl, which most commands do not need
+
+    if not is_insecure:
+        if certificates := _trust.system_certificates():
+            return _Anchor(Trust.SYSTEM, _in_memory(certificates))
+        raise LoginError("the cluster has no certificate-authority, and the system trusts no CA: set SSL_CERT_FILE")
+    url = urlsplit(server)
+    try:
+        presented = _trust.presented(url.hostname or "", url.port or 443, cluster.get("tls-server-name") or "")
+    except (OSError, ValueError) as error:
+        raise LoginError(
+            f"cannot reach {server}: {error}. With insecure-skip-tls-verify, the connection cannot use a proxy"
+        ) from None
+    return _Anchor(Trust.NOTHING, _in_memory(presented.certificates), presented.name)
+
+
 def _tokens(user: Document) -> TokenSource | None:
     if user.get("tokenFile"):
         return TokenFile(Path(user["tokenFile"]), str(user.get("token") or ""))
@@ -145,13 +185,23 @@ def _plugin(arguments: str) -> ExecPlugin:
     return ExecPlugin(*json.loads(arguments))
 
 
-def _cluster_info(cluster: Document, ca: Path) -> Document:
+def endpoint(server: str, trust: Trust, ca: Path, server_name: str) -> Document:
+    """Return a cluster's entry for a kubeconfig, with its CA embedded. Raises OSError."""
+    entry: Document = {"server": server}
+    if trust is Trust.CA:
+        entry["certificate-authority-data"] = base64.b64encode(ca.read_bytes()).decode()
+    if trust is Trust.NOTHING:
+        entry["insecure-skip-tls-verify"] = True
+    if server_name:
+        entry["tls-server-name"] = server_name
+    return entry
+
+
+def _cluster_info(cluster: Document, trust: Trust, ca: Path) -> Document:
     try:
-        info = {"server": cluster["server"], "certificate-authority-data": base64.b64encode(ca.read_bytes()).decode()}
+        info = endpoint(cluster["server"], trust, ca, cluster.get("tls-server-name") or "")
     except OSError as error:
         raise LoginError(f"cannot read the CA certificate {ca}: {error.strerror}") from None
-    if cluster.get("tls-server-name"):
-        info["tls-server-name"] = cluster["tls-server-name"]
     extensions: Sequence[Document] = cluster.get("extensions") or ()
     info["config"] = next(
         (entry.get("extension") for entry in extensions if entry.get("name") == _EXEC_EXTENSION), None

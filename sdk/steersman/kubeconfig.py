@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import yaml
 
-from steersman import _privatekeys, goyaml
+from steersman import _contexts, _privatekeys, goyaml
 from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.document import Document as Document  # noqa: PLC0414 - released versions exported it here
@@ -40,10 +40,12 @@ def server_of(cluster: ClusterConfig) -> str:
 
 def document(cluster: ClusterConfig, server: str = "") -> Document:
     """The kubeconfig of one cluster. Raises ConfigError when a certificate cannot be read."""
-    endpoint = {"server": server or server_of(cluster), "certificate-authority-data": _base64(_read(cluster.ca))}
+    trust, server_name = (cluster.login.trust, cluster.login.server_name) if cluster.login else (_contexts.Trust.CA, "")
+    try:
+        endpoint = _contexts.endpoint(server or server_of(cluster), trust, cluster.ca, server_name)
+    except OSError as error:
+        raise ConfigError(f"cannot read {cluster.ca}: {error.strerror}") from None
     if cluster.login is not None:
-        if cluster.login.server_name:
-            endpoint["tls-server-name"] = cluster.login.server_name
         return _assembled(cluster.name, cluster.name, endpoint, cluster.name, cluster.login.user, cluster.namespace)
     if cluster.certificate is None or cluster.key is None:
         raise ConfigError(f"cluster {cluster.name} has no credentials")

@@ -168,8 +168,8 @@ class GrpcTransport:
         self._options: tuple[tuple[str, Any], ...] = tuple(
             {**dict(CHANNEL_OPTIONS), "grpc.min_reconnect_backoff_ms": round(connect_timeout_s * 1000)}.items()
         )
-        if login and login.server_name:
-            self._options += (("grpc.ssl_target_name_override", login.server_name),)
+        if login and (server_name := login.presented_name or login.server_name):
+            self._options += (("grpc.ssl_target_name_override", server_name),)
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._retired: list[grpc.aio.Channel] = []
         self._stubs: dict[tuple[str, str], Any] = {}

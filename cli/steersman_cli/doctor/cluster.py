@@ -15,6 +15,7 @@ from typing import Final
 
 from steersman import _validity
 from steersman._causes import CREDENTIAL_REVOKED, has_cause
+from steersman._contexts import Trust
 from steersman.client import AsyncClient
 from steersman.clock import Clock
 from steersman.config import ClusterConfig
@@ -114,13 +115,15 @@ def _read_credentials(config: ClusterConfig) -> tuple[list[Certificate], ssl.SSL
     """Load the certificates and the key. Raises a ValueError that names the unusable file."""
     path = config.ca
     try:
-        ca = Certificate("the CA certificate", _validity.read(path), NEW_CA, certificates.CA_NOTICE)
+        known = []
+        if config.login is None or config.login.trust is Trust.CA:
+            known.append(Certificate("the CA certificate", _validity.read(path), NEW_CA, certificates.CA_NOTICE))
         if config.certificate is None or config.key is None:
-            return [ca], endpoints.tls_context(config)
+            return known, endpoints.tls_context(config)
         path = config.certificate
         client = Certificate("the client certificate", _validity.read(path), _validity.how_to_renew(path))
         path = config.key
-        return [ca, client], endpoints.tls_context(config)
+        return [*known, client], endpoints.tls_context(config)
     except ssl.SSLError:
         raise ValueError(f"{config.key} is not the unencrypted key of {config.certificate}") from None
     except (OSError, ValueError) as problem:

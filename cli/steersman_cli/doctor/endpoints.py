@@ -14,7 +14,7 @@ from email.utils import parsedate_to_datetime
 from typing import Final
 from urllib.parse import urlsplit
 
-from steersman import _validity
+from steersman import _https, _validity
 from steersman._validity import Validity
 from steersman.clock import Clock
 from steersman.config import ClusterConfig
@@ -43,10 +43,7 @@ def tls_context(config: ClusterConfig) -> ssl.SSLContext:
     """The TLS settings for a cluster. Raises OSError if a file cannot be read, or the key does not match the
     certificate.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(config.ca)
-    if config.certificate is not None:
-        context.load_cert_chain(config.certificate, config.key, password="")  # never prompt
+    context = _https.tls_context(config)
     context.set_alpn_protocols(["http/1.1", "h2"])
     return context
 

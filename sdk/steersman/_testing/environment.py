@@ -105,7 +105,7 @@ def _replacement(name: str, kubeconfig: Path) -> str:
         case "KEY_FILE" | "CLIENT_KEY":
             return _shared(cluster.key, kubeconfig, "client.key")
         case "VERIFY_SSL" | "VALIDATE_CERTS":
-            return "true"
+            return "false" if cluster.login.trust is _contexts.Trust.NOTHING else "true"
     return ""
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-import ssl
 import urllib.error
 import urllib.request
-from typing import Any, Final
+from typing import Final
 from urllib.parse import urlsplit
 
+from steersman import _https
 from steersman.config import ClusterConfig
 from steersman.document import Document
 from steersman.errors import ApiError, unavailable
@@ -20,11 +20,7 @@ LOOPBACK: Final = ("127.", "::1", "localhost")  # never reached through a proxy,
 class RestClient:
     def __init__(self, config: ClusterConfig) -> None:
         self._config = config
-        tls = _Tls(ssl.PROTOCOL_TLS_CLIENT)
-        tls.server_name = config.login.server_name if config.login else ""
-        tls.load_verify_locations(config.ca)
-        if config.certificate is not None:
-            tls.load_cert_chain(config.certificate, config.key)
+        tls = _https.tls_context(config)
         is_local = (urlsplit(config.server).hostname or "").startswith(LOOPBACK)
         proxies = urllib.request.ProxyHandler({} if is_local else None)
         self._opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=tls))
@@ -57,17 +53,6 @@ class RestClient:
             if error.code == 404:
                 return None
             raise
-
-
-class _Tls(ssl.SSLContext):
-    """Expects the kubeconfig's `tls-server-name` in the server's certificate, if it has one."""
-
-    server_name = ""
-
-    def wrap_socket(self, sock: Any, *arguments: Any, **options: Any) -> ssl.SSLSocket:
-        if self.server_name:
-            options["server_hostname"] = self.server_name
-        return super().wrap_socket(sock, *arguments, **options)
 
 
 def _api_error(code: int, body: bytes) -> ApiError:

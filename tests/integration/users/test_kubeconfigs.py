@@ -174,7 +174,7 @@ def id_token(expires: int) -> dict[str, Any]:
         ({"exec": EXEC | {"apiVersion": f"{V1}beta1"}}, {}, f"but returned {V1}"),
         ({"exec": "plugin"}, {}, "not a valid kubeconfig"),
         (id_token(1), {}, "has expired"),
-        (CERTIFICATE, {"insecure-skip-tls-verify": True}, "not supported"),
+        (CERTIFICATE, {"insecure-skip-tls-verify": True}, "with the insecure flag is not allowed"),
         (CERTIFICATE, {"server": "127.0.0.1:6443"}, "must be a URL"),
     ],
 )

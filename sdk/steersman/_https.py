@@ -1,0 +1,19 @@
+"""The TLS settings for requests to a cluster's REST port."""
+
+from __future__ import annotations
+
+import ssl
+
+from steersman import _trust
+from steersman._contexts import Trust
+from steersman.config import ClusterConfig
+
+
+def tls_context(cluster: ClusterConfig) -> ssl.SSLContext:
+    """Return settings that verify the server as the configuration says, with its client certificate. Raises OSError."""
+    login = cluster.login
+    is_verified = login is None or login.trust is not Trust.NOTHING
+    tls = _trust.context(cluster.ca if is_verified else None, login.server_name if login else "")
+    if cluster.certificate is not None:
+        tls.load_cert_chain(cluster.certificate, cluster.key, password="")  # never prompt
+    return tls
