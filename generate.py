@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gzip
 import runpy
 import sys
 from pathlib import Path
@@ -18,9 +17,8 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         root = Path(self.root)
         sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
         sdk["generate_sdk"](root, root / "sdk")
-        for package in ("control", "node"):
-            sdk["generate"](root / "proto", f"{package}/**/*.proto", root)
-        (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(sdk["schemas"](), mtime=0))
+        sdk["generate_control"](root)
+        sdk["generate"](root / "proto", "node/**/*.proto", root)
         sys.path.insert(0, str(root))  # the dashboards' modules import each other
         runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"), run_name="__main__")
         if self.target_name == "wheel":

@@ -103,7 +103,7 @@ def pip_settings(pip: list[str]) -> dict[str, str]:
     }
 
 
-def install_with_uv(pip: list[str], build_requirements: list[str], extras: list[str]) -> bool:
+def install_with_uv(pip: list[str], build_requirements: list[str], generator: list[str], extras: list[str]) -> bool:
     """Install everything with uv. Returns whether that worked."""
     settings = pip_settings(pip)
     if "no-index" in settings:  # packages come from a local directory, which only pip knows
@@ -122,6 +122,7 @@ def install_with_uv(pip: list[str], build_requirements: list[str], extras: list[
             "--requirements=pyproject.toml",
             *(f"--extra={name}" for name in extras),
         ],
+        [*install, "--no-deps", *generator],
         [*install, "--no-build-isolation", "--no-deps", "--reinstall-package=steersman", "--editable=."],
     ]
     if all(subprocess.run(command, env=environment, check=False).returncode == 0 for command in commands):
@@ -132,11 +133,14 @@ def install_with_uv(pip: list[str], build_requirements: list[str], extras: list[
 
 def install(extras: list[str]) -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    build_requirements = [*project["build-system"]["requires"], "editables"]
+    declared = project["build-system"]["requires"]
+    # The stub generator declares an older protobuf than the locked one, but does not import it.
+    generator = [requirement for requirement in declared if requirement.startswith("grpcio-tools")]
+    build_requirements = [*(requirement for requirement in declared if requirement not in generator), "editables"]
     pip = pip_command()
     if any(site_packages().glob("steersman_server-*")):  # an older checkout had the servers in their own distribution
         subprocess.run([*pip, "-qq", "uninstall", "--yes", "steersman-server"], check=True)
-    if not install_with_uv(pip, build_requirements, extras):
+    if not install_with_uv(pip, build_requirements, generator, extras):
         pip_install = [*pip, "install", "--quiet", "--no-warn-script-location"]
         subprocess.run([*pip_install, "--ignore-installed", "pip"], check=True)
         subprocess.run([*pip_install, "--require-hashes", f"--requirement={LOCK_FILE}"], check=True)
@@ -144,6 +148,7 @@ def install(extras: list[str]) -> None:
         constraints.write_text(re.sub(r"\\\s+--hash=\S+", "", (ROOT / LOCK_FILE).read_text()))
         pip_install.append(f"--constraint={constraints}")
         subprocess.run([*pip_install, *build_requirements], check=True)
+        subprocess.run([*pip_install, "--no-deps", *generator], check=True)
         target = f".[{','.join(extras)}]" if extras else "."
         subprocess.run([*pip_install, "--no-build-isolation", "--editable", target], check=True)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import importlib.resources
 import os
 import runpy
@@ -35,6 +36,12 @@ def generate_sdk(root: Path, sdk: Path) -> None:
     shutil.copy(include / "buf.yaml", sdk / "steersman" / "proto")
     generate_models = runpy.run_path(str(sdk / "generate_models.py"))["generate_models"]
     generate_models(schemas(), built_in_crds(root), sdk / "steersman" / "models")
+
+
+def generate_control(root: Path) -> None:
+    """Write the control plane's stubs and its copy of the schemas, for the installations that include it."""
+    generate(root / "proto", "control/**/*.proto", root)
+    (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(schemas(), mtime=0))
 
 
 def moved_module_stubs(sdk: Path) -> dict[str, str]:

@@ -132,6 +132,8 @@ SECTIONS = {
     "Information commands": ("api-resources", "api-versions", "version"),
 }
 
+NOT_IN_LIGHT = ("rich", "zstandard")  # the client's dependencies that the light installation leaves out
+
 
 class _Steer(ExtensibleGroup):
     """Reads command lines as users of kubectl write them."""
@@ -254,6 +256,8 @@ def _try_sudo(error: Exception, words: list[str]) -> Exception:
 def _report_failure(error: Exception) -> int:
     from steersman_cli.framework.errors import print_errors  # noqa: PLC0415 - not needed unless something failed
 
+    if isinstance(error, ModuleNotFoundError) and (package := (error.name or "").partition(".")[0]) in NOT_IN_LIGHT:
+        error = click.ClickException(f"this command needs the Python package {package}: run `pip install {package}`")
     if not isinstance(error, ApiError | click.ClickException | ConfigError | OSError | ValueError | TimeoutError):
         raise error
     print_errors(error)

@@ -12,7 +12,10 @@ from functools import lru_cache
 from itertools import accumulate
 from typing import Final
 
-import zstandard
+try:
+    from zstandard import compress, decompress
+except ModuleNotFoundError:  # the light installation saves its 23 MB. zlib is several times slower
+    from zlib import compress, decompress  # type: ignore[assignment]
 
 BLOCK_BYTES: Final = 128 * 1024  # larger blocks compress better, but reading one value decompresses its whole block
 CACHED_BLOCKS: Final = 8  # most readers continue with a neighbouring value
@@ -25,7 +28,7 @@ class Block:
 
     def __init__(self, values: Sequence[bytes]) -> None:
         # The result keeps the allocation of its worst case, so it is copied.
-        self._compressed = bytes(memoryview(zstandard.compress(b"".join(values), level=1)))
+        self._compressed = bytes(memoryview(compress(b"".join(values), level=1)))
         self._offsets = array("I", accumulate(map(len, values), initial=0))
 
     @property
@@ -44,4 +47,4 @@ class Block:
 
 @lru_cache(CACHED_BLOCKS)
 def _decompress(compressed: bytes) -> bytes:
-    return zstandard.decompress(compressed)
+    return decompress(compressed)

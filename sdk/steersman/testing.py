@@ -12,7 +12,7 @@
             (result,) = cluster.client.apply(POD)
             assert "needs a limit of memory" in str(result.error)
 
-Both need the full installation of Steersman, which includes the servers: run `pip install .` in a checkout.
+Both need the light or the full installation of Steersman: run `pip install ./light` in a checkout.
 """
 
 from __future__ import annotations

@@ -46,11 +46,12 @@ use() {  # start a lab, sign the guestbook, and read it through an Ingress
 }
 
 say "Building the wheel and the source archive"
-for project in . ./sdk; do
+for project in . ./light ./sdk; do
   .venv/bin/python -m pip --quiet wheel --no-deps --no-build-isolation --wheel-dir "$work" "$project"
 done
 .venv/bin/python -m hatchling build --target sdist --directory "$work" >/dev/null 2>&1
 whole=$(echo "$work"/steersman-*[0-9]-py3-none-any.whl) client=$(echo "$work"/steersman-*+client-py3-none-any.whl)
+light=$(echo "$work"/steersman-*+light-py3-none-any.whl)
 /usr/bin/python3 -m venv "$work/env"
 site=$("$work/env/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 cd /
@@ -74,10 +75,10 @@ for way in "$whole" "$(echo "$work"/steersman-*.tar.gz)" "git+file://$checkout" 
   [ -z "$(packages)" ] || die "packages left after uninstalling: $(packages)"
 done
 
-say "Switching between the client and the full installation"
+say "Switching between the client, the light and the full installation"
 base="steersman steersman_cli steersman_common"
 servers="$base steersman_root.pth steersman_servers"
-for way in "$client:$base" "$whole:$servers" "$checkout/sdk:$base" "$checkout:$servers" "$client:$base"; do
+for way in "$client:$base" "$light:$base steersman_servers" "$whole:$servers" "$checkout/sdk:$base" "$checkout:$servers" "$client:$base"; do
   install "${way%:*}" --no-compile
   [ "$(packages)" = "${way##*:}" ] || die "unexpected packages after installing ${way%:*}: $(packages)"
   "$steer" version --client

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.check.parts import ROOT
+from tests.check.parts import ONE_LOOP, ROOT
 from tests.installation.trial import copy_checkout, guestbook_page, run, uncompiled_modules
 
 pytestmark = [pytest.mark.suite("lowest-versions"), pytest.mark.needs("python3.11"), pytest.mark.timeout(1200)]
@@ -29,6 +29,11 @@ LIBRARY_TESTS = (
     "tests/unit/net/dns",
     "tests/unit/node/pressure",
     "tests/unit/steersman/models",
+)
+FIXTURE_TESTS = (
+    "tests/integration/testcluster/test_reset.py",
+    "tests/integration/testcluster/test_server_trust.py",
+    "tests/integration/testcluster/test_simulated_nodes.py",
 )
 
 
@@ -67,6 +72,12 @@ def test_the_unit_tests_of_libraries_pass(environment: Path, checkout: Path) -> 
     options = ("-q", "-W", "default")  # old libraries warn about their own use of newer ones
 
     assert " passed" in run(environment / "bin/python", "-m", "pytest", *options, *LIBRARY_TESTS, cwd=checkout)
+
+
+def test_the_fixtures_tests_pass(environment: Path, checkout: Path) -> None:
+    options = ("-q", "-W", "default", *ONE_LOOP)
+
+    assert " passed" in run(environment / "bin/python", "-m", "pytest", *options, *FIXTURE_TESTS, cwd=checkout)
 
 
 def test_a_lab_serves_the_guestbook(environment: Path, tmp_path: Path) -> None:

@@ -40,12 +40,12 @@ NOT_BUILT = (
 
 @pytest.fixture(scope="module")
 def wheels(tmp_path_factory: pytest.TempPathFactory) -> dict[str, ZipFile]:
-    """Both wheels, built of a copy: a build writes generated files, which others read just now."""
+    """All wheels, built of a copy: a build writes generated files, which others read just now."""
     copy = tmp_path_factory.mktemp("build") / "source"
     shutil.copytree(ROOT, copy, ignore=shutil.ignore_patterns(*NOT_BUILT))
     shutil.copy(ROOT / ".gitignore", copy)
     found = {}
-    for name, folder in {"whole": copy, "client": copy / "sdk"}.items():
+    for name, folder in {"whole": copy, "light": copy / "light", "client": copy / "sdk"}.items():
         out = copy.parent / name
         argv = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(out)]
         subprocess.run(argv, cwd=folder, check=True, capture_output=True)
@@ -68,10 +68,11 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
         for name, wheel in wheels.items()
     }
     client = {"pytest_steersman", "steersman", "steersman_cli", "steersman_common"}
-    assert tops == {"whole": client | {"steersman_servers", "steersman_root.pth"}, "client": client}
+    light = client | {"steersman_servers"}
+    assert tops == {"whole": light | {"steersman_root.pth"}, "light": light, "client": client}
 
 
-def test_both_wheels_have_the_pytest_plugin(wheels: dict[str, ZipFile]) -> None:
+def test_all_wheels_have_the_pytest_plugin(wheels: dict[str, ZipFile]) -> None:
     for wheel in wheels.values():
         (file,) = (name for name in wheel.namelist() if name.endswith(".dist-info/entry_points.txt"))
         assert "[pytest11]\nsteersman = pytest_steersman\n" in wheel.read(file).decode()
@@ -88,7 +89,7 @@ def test_a_program_may_import_our_packages_before_it_starts_pytest(wheels: dict[
 
 def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> None:
     required = set.union(*map(requirements, wheels.values()))
-    for project in (ROOT, ROOT / "sdk"):
+    for project in (ROOT, ROOT / "light", ROOT / "sdk"):
         required |= set(tomllib.loads((project / "pyproject.toml").read_text())["build-system"]["requires"])
     assert any(requirement.startswith("click>=") for requirement in required)
     assert [name for name in required if name.startswith("steer")] == []
@@ -99,7 +100,17 @@ def test_pip_replaces_one_by_the_other(wheels: dict[str, ZipFile]) -> None:
     whole, client = (metadata(wheels[name]) for name in ("whole", "client"))
     assert whole["Name"] == client["Name"] == "steersman"
     assert client["Version"] == f"{whole['Version']}+client"
+    assert metadata(wheels["light"])["Version"] == f"{whole['Version']}+light"
     assert requirements(wheels["client"]) < requirements(wheels["whole"])
+
+
+def test_the_light_wheel_has_the_same_files_of_its_packages(wheels: dict[str, ZipFile]) -> None:
+    whole, light = (
+        {name for name in wheels[key].namelist() if ".dist-info/" not in name} for key in ("whole", "light")
+    )
+    left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in whole ^ light}
+
+    assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth"}
 
 
 def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
@@ -119,7 +130,7 @@ def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
     assert packages | generated | data | {"steersman_servers/__init__.py"} <= files
 
 
-def test_both_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
+def test_all_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
     expected = {
         "steersman/models/core_v1.py",
         "steersman/models/gateway_v1.py",
@@ -168,7 +179,7 @@ def test_the_client_knows_the_commands_that_the_full_installation_adds() -> None
         assert set(group.server_commands) == set(points[group.extensions])
 
 
-def test_both_wheels_have_typing_stubs_for_the_moved_modules(wheels: dict[str, ZipFile]) -> None:
+def test_all_wheels_have_typing_stubs_for_the_moved_modules(wheels: dict[str, ZipFile]) -> None:
     for wheel in wheels.values():
         assert wheel.read("steersman/images/__init__.pyi") == b""
         assert b"from steersman_common.images.reference import *" in wheel.read("steersman/images/reference.pyi")

@@ -90,19 +90,21 @@ def python_index(version: str, extra: Iterable[str] = ()) -> Path:
     """
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     tools = [*project["build-system"]["requires"], "editables", "pip", "uv"]
-    requirements = [*tools, *Platform(version, "x86_64").locked(), *extra]
+    requirements = [*Platform(version, "x86_64").locked(), *extra]
 
     def build(directory: Path) -> None:
         platforms = [*(f"_2_{minor}" for minor in range(5, GLIBC_MINOR[version] + 1)), "2014", "1"]
         target = [f"--python-version={version}", *(f"--platform=manylinux{name}_x86_64" for name in platforms)]
-        run(sys.executable, "-m", "pip", "download", "--only-binary=:all:", *target, "--dest", directory, *requirements)
+        for group in (tools, requirements):  # the build needs an older protobuf than the locked one
+            run(sys.executable, "-m", "pip", "download", "--only-binary=:all:", *target, "--dest", directory, *group)
         for wheel in directory.glob("*.whl"):
             project = directory / "simple" / re.sub(r"[_.]+", "-", wheel.name.partition("-")[0]).lower()
             project.mkdir(parents=True, exist_ok=True)
             with zipfile.ZipFile(wheel) as archive:
                 (metadata,) = (name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name))
                 (project / f"{wheel.name}.metadata").write_bytes(archive.read(metadata))
-            (project / "index.html").write_text(f'<a href="{wheel.name}" data-core-metadata="true">{wheel.name}</a>\n')
+            with (project / "index.html").open("a") as index:
+                index.write(f'<a href="{wheel.name}" data-core-metadata="true">{wheel.name}</a>\n')
             wheel.rename(project / wheel.name)
 
     return cached(f"wheels-{version}", build, requirements)

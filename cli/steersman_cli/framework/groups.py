@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steersman_cli.framework.servers import require_servers
+from steersman_cli.framework.servers import needs_full_installation
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
@@ -121,7 +121,7 @@ class LazyGroup(click.Group):
 class ExtensibleGroup(LazyGroup):
     """A group with built-in commands, and commands from an entry-point group.
 
-    `server_commands` need the full installation. In a client-only installation, they explain how to install it.
+    `server_commands` need the full installation. In the other installations, they explain how to install it.
     """
 
     def __init__(self, *arguments: Any, extensions: str, server_commands: Collection[str] = (), **options: Any) -> None:
@@ -131,7 +131,7 @@ class ExtensibleGroup(LazyGroup):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if args[0] in self.server_commands and self.get_command(ctx, args[0]) is None:
-            require_servers(f"{ctx.command_path} {args[0]}")
+            raise needs_full_installation(f"{ctx.command_path} {args[0]}")
         return super().resolve_command(ctx, args)
 
     def list_commands(self, ctx: click.Context) -> list[str]:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 import click
-from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
+
+if TYPE_CHECKING:
+    from rich.progress import Progress
 
 
 class TransferProgress:
@@ -42,6 +44,9 @@ class TransferProgress:
 @contextmanager
 def transfer_progress() -> Iterator[TransferProgress]:
     """Show progress. Meanwhile SIGTERM acts like Ctrl-C, so that an interrupted transfer cleans up."""
+    from rich.console import Console  # noqa: PLC0415 - the light installation lacks it
+    from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn  # noqa: PLC0415
+
     console = Console(stderr=True)
     columns = (BarColumn(), DownloadColumn(), TransferSpeedColumn())
     interrupt = signal.signal(signal.SIGINT, signal.default_int_handler)  # a script's background job ignores SIGINT

@@ -13,20 +13,30 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any, Final
 
-import zstandard
-
 from steersman_common.images import expansion
 from steersman_common.process import scratch
 from steersman_common.volumes import room
+
+
+@contextmanager
+def _open_zstd(file: IO[bytes]) -> Iterator[Any]:
+    import zstandard  # noqa: PLC0415 - the light installation lacks it
+
+    try:
+        with zstandard.open(file) as stream:
+            yield stream
+    except zstandard.ZstdError as error:
+        raise _corrupt(error) from None
+
 
 _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
     b"\x1f\x8b": gzip.open,
     b"BZh": bz2.open,
     b"\xfd7zXZ": lzma.open,
-    b"\x28\xb5\x2f\xfd": zstandard.open,
+    b"\x28\xb5\x2f\xfd": _open_zstd,
 }
 _MAGIC_BYTES: Final = 6
-_ERRORS: Final = (EOFError, zlib.error, lzma.LZMAError, zstandard.ZstdError)
+_ERRORS: Final = (EOFError, zlib.error, lzma.LZMAError)
 
 
 @contextmanager

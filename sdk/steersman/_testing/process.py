@@ -38,8 +38,8 @@ def require_servers() -> str:
     spec = find_spec("steersman_servers")
     if spec is None or spec.origin is None:
         raise RuntimeError(
-            "test clusters need Steersman's servers, but only the client is installed: run `pip install .` in a "
-            "clone of Steersman's repository"
+            "test clusters need Steersman's servers, but only the client is installed: run `pip install .` or "
+            "`pip install ./light` in a clone of Steersman's repository"
         )
     return spec.origin
 

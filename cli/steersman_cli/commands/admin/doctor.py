@@ -67,7 +67,7 @@ def doctor(
     config, config_problem = _load(session, required=only == "cluster" or machine is None)
     sections: dict[str, list[Finding]] = {}
     if only != "cluster":
-        reason = "only the client is installed" if sys.platform == "linux" else "labs and nodes run on Linux only"
+        reason = "this needs the full installation" if sys.platform == "linux" else "labs and nodes run on Linux only"
         sections["machine"] = (
             machine.check_machine(config) if machine else [skipped("machine", f"not checked: {reason}")]
         )

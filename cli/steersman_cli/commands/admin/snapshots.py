@@ -14,8 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import click
-from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 
 from steersman import config as configuration
 from steersman.client import AsyncClient
@@ -58,6 +56,8 @@ def save(session: Session, file: Path, output: str) -> None:
     Examples:
       steer cluster snapshot save backup.snap
     """
+    from rich.console import Console  # noqa: PLC0415 - the light installation lacks it
+    from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn  # noqa: PLC0415
 
     async def work(client: AsyncClient) -> pb.SnapshotHeader:
         floor = await floor_for(client, file.parent)
@@ -211,7 +211,7 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
         for point in entry_points(group="steersman.installer", name="recover"):
             point.load()(yes=yes, timeout_s=timeout, output=output)
             return
-        raise click.ClickException("only the client is installed here: run this command on a surviving control host")
+        raise click.ClickException("this needs the full installation: run this command on a surviving control host")
     if yes or click.get_current_context().get_parameter_source("timeout") is not click.core.ParameterSource.DEFAULT:
         raise click.UsageError("--yes and --timeout need --apply")
     cluster = configuration.load(session.config, session.cluster)

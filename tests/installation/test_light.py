@@ -1,0 +1,88 @@
+"""The light installation, made by pip from a Git URL. The URL has only committed changes."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.check.parts import ROOT
+from tests.installation.trial import run
+
+pytestmark = [pytest.mark.suite("install"), pytest.mark.timeout(1200)]
+
+MAX_MB = 200
+UV = Path(sys.executable).with_name("uv")
+NEIGHBOURS = ("dagster", "kfp")
+
+
+@pytest.fixture(scope="module")
+def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    environment = tmp_path_factory.mktemp("light") / "environment"
+    run(sys.executable, "-m", "venv", environment)
+    log = environment.with_name("pip.log")
+    run(environment / "bin/pip", "--log", log, "install", f"git+file://{ROOT}#subdirectory=light")
+    assert "versions of click" in log.read_text()
+    assert "versions of steer" not in log.read_text(), "pip searched an index for our own name"
+    return environment
+
+
+def test_the_environment_is_small(environment: Path) -> None:
+    assert int(run("du", "-sm", environment).split()[0]) <= MAX_MB
+
+
+def test_the_command_starts_a_cluster(environment: Path) -> None:
+    steer = environment / "bin/steer"
+
+    assert "node-1" in run(steer, "test-cluster", "--", steer, "get", "nodes")
+
+
+def test_every_command_can_be_loaded(environment: Path) -> None:
+    script = (
+        "import importlib, pkgutil, steersman_cli.commands as commands\n"
+        "for module in pkgutil.walk_packages(commands.__path__, 'steersman_cli.commands.'):\n"
+        "    importlib.import_module(module.name)\n"
+    )
+    run(environment / "bin/python", "-c", script)
+
+
+@pytest.mark.parametrize(
+    ("words", "advice"),
+    [
+        ("lab status", "pip install ."),
+        ("cluster snapshot save backup.snap", "pip install rich"),
+    ],
+)
+def test_a_command_says_what_to_install(environment: Path, tmp_path: Path, words: str, advice: str) -> None:
+    command = [environment / "bin/steer", *words.split()]
+
+    result = subprocess.run(command, cwd=tmp_path, env={"HOME": tmp_path}, capture_output=True, text=True, check=False)
+
+    assert (result.returncode, f"`{advice}`" in result.stderr) == (1, True), result.stderr
+
+
+def test_the_readmes_example_needs_only_what_its_command_installs(environment: Path, tmp_path: Path) -> None:
+    """The packages go to another directory, so that the environment keeps its size. The PATH has no kubectl."""
+    section = (ROOT / "README.md").read_text().partition("## Test with pytest")[2]
+    packages = re.findall(r"`pip install \./light ([^`]+)`", section)[0].split()
+    (tmp_path / "test_nginx.py").write_text(section.partition("```python\n")[2].partition("```")[0])
+    python, target = environment / "bin/python", tmp_path / "packages"
+    run(UV, "pip", "install", "--python", python, "--target", target, *packages)
+
+    variables = {"PATH": str(python.parent), "PYTHONPATH": str(target)}
+    assert "1 passed" in run(python, "-m", "pytest", "test_nginx.py", cwd=tmp_path, **variables)
+
+
+@pytest.mark.parametrize("project", [".", "light", "sdk"])
+def test_an_installation_does_not_downgrade_dagster_or_kfp(project: str, tmp_path: Path) -> None:
+    def versions(*more: Path) -> list[str]:
+        lines = run(UV, "pip", "compile", "--quiet", "--python-version=3.12", neighbours, *more).splitlines()
+        return [line for line in lines if line.partition("==")[0] in NEIGHBOURS]
+
+    neighbours = tmp_path / "requirements.in"
+    neighbours.write_text("\n".join(NEIGHBOURS))
+    alone = versions()
+
+    assert len(alone) == len(NEIGHBOURS)
+    assert versions(ROOT / project / "pyproject.toml") == alone
