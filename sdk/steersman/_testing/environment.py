@@ -51,6 +51,7 @@ OVERRIDING_NAMES: Final = (
     "KUBE_URL",  # GitLab's deployment jobs
     "KUBE_CONTEXT",
     "KUBERNETES_MASTER",  # client-go and fabric8
+    "KUBERNETES_CONFIG",  # Makefiles from older versions of the Operator SDK
     "KUBECONFIG_BASE64",  # werf
     "ARGOCD_SERVER",
     "ARGOCD_AUTH_TOKEN",
@@ -85,7 +86,7 @@ def environment(kubeconfig: Path, *, keep_empty: bool = True) -> dict[str, str]:
 
 def _replacement(name: str, kubeconfig: Path) -> str:
     """Return a variable's new value. Ansible uses even an empty value, so its variables repeat the kubeconfig."""
-    if name in ("KUBE_CONFIG", "KUBE_CONFIG_PATHS"):
+    if name in ("KUBE_CONFIG", "KUBE_CONFIG_PATHS", "KUBERNETES_CONFIG"):
         return str(kubeconfig)
     if not name.startswith("K8S_AUTH_"):
         return ""

@@ -22,6 +22,7 @@ CASES = {
     "untrusted": ({}, "127.0.0.1", None, False),
     "right server name": ({"tls-server-name": "kubernetes"}, UNLISTED, "SSL_CERT_FILE", True),
     "wrong server name": ({"tls-server-name": "wrong.example"}, "127.0.0.1", "SSL_CERT_FILE", False),
+    "explicitly verified": ({"insecure-skip-tls-verify": False}, "127.0.0.1", None, False),
     "unverified": (SKIP, "127.0.0.1", None, True),
     "unverified, at another name": (SKIP, UNLISTED, None, True),
     "unverified, with a wrong server name": (SKIP | {"tls-server-name": "wrong.example"}, "127.0.0.1", None, True),
@@ -74,6 +75,14 @@ def test_clients_agree_with_kubectl(started, tmp_path, monkeypatch, fields, host
     path = without_ca(started, tmp_path / "kubeconfig", fields, host)
 
     assert (kubectl_connects(path), grpc_connects(path), rest_connects(path)) == (works, works, works)
+
+
+def test_the_trusted_certificate_need_not_be_a_root(started, tmp_path):
+    port = int(started.server.rpartition(":")[2])
+    (tmp_path / "server.crt").write_text(ssl.get_server_certificate(("127.0.0.1", port)))
+    path = without_ca(started, tmp_path / "kubeconfig", {"certificate-authority": "server.crt"})
+
+    assert (kubectl_connects(path), grpc_connects(path), rest_connects(path)) == (True, True, True)
 
 
 def test_a_copy_keeps_the_way_of_verifying(started, tmp_path):
