@@ -15,6 +15,47 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: ./check lint unit
+        env:
+          STEERSMAN_PYTHON: python${{ matrix.python }}
+
+  macos-client:
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - name: Install the client alone
+        run: |
+          python -m pip install ./sdk
+          steer version --client
+      - name: Use the client with a test cluster
+        run: |
+          python -m pip install ./light
+          steer test-cluster -- steer get nodes
+      - name: Run the SDK's unit tests
+        run: |
+          python -m pip install hypothesis pytest pytest-asyncio pytest-timeout
+          python -m pytest tests/unit/steersman
+
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -57,7 +57,7 @@ class Part:
 # One event loop for all tests of a process: gRPC's poller outlives loops, and has been seen to crash on one that was closed.
 ONE_LOOP = ("-o", "asyncio_default_test_loop_scope=session", "-o", "asyncio_default_fixture_loop_scope=session")
 
-CORES = len(os.sched_getaffinity(0))
+CORES = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1  # macOS lacks it
 # Tests with servers wait about half of their time. Each process may have a lab: memory is the limit.
 WORKERS = min(8, 2 * CORES)
 INTEGRATION_WORKERS = min(8, 3 * CORES)  # without labs, tests wait about two thirds of their time
