@@ -51,10 +51,10 @@ jobs:
         run: |
           python -m pip install ./light
           steer test-cluster -- steer get nodes
-      - name: Run the SDK's unit tests
+      - name: Run the SDK's unit tests, except those that need a Linux node
         run: |
-          python -m pip install hypothesis pytest pytest-asyncio pytest-timeout
-          python -m pytest tests/unit/steersman
+          python -m pip install hypothesis pytest pytest-asyncio pytest-timeout pytest-xdist
+          python -m pytest tests/unit/steersman --ignore-glob "*/test_logs.py" --ignore-glob "*/test_wallclock.py"
 
   check:
     runs-on: ubuntu-24.04

@@ -12,7 +12,7 @@ from tests.installation.trial import copy_checkout, guestbook_page, run, uncompi
 
 pytestmark = [pytest.mark.suite("lowest-versions"), pytest.mark.needs("python3.11"), pytest.mark.timeout(1200)]
 
-TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-timeout")
+TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-timeout", "pytest-xdist")
 # pytest's arguments for the unit tests that depend most on a library's behaviour.
 LIBRARY_TESTS = (
     "tests/unit/cli/commands/common",
