@@ -12,6 +12,7 @@ from steersman.errors import ApiError
 from steersman.testing import existing_cluster
 from steersman.transport import GrpcTransport
 from steersman_cli import https
+from tests.support.patience import PATIENCE_S
 
 UNLISTED = "[::ffff:127.0.0.1]"  # reaches the server, but gRPC and OpenSSL do not find it in the certificate
 SKIP = {"insecure-skip-tls-verify": True}
@@ -43,7 +44,8 @@ def kubectl_connects(path):
 
 def grpc_connects(path):
     async def ask():
-        async with AsyncClient(GrpcTransport.from_config(config.load(path), patience_s=0)) as client:
+        transport = GrpcTransport.from_config(config.load(path), patience_s=0, connect_timeout_s=PATIENCE_S)
+        async with AsyncClient(transport) as client:
             await client.get("namespaces", "default")
 
     try:
