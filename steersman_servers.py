@@ -29,6 +29,8 @@ ENTRIES: Final = {
     "replay": "control.simulation.replay:main",
     "simulation": "control.simulation.process:main",
     "test_cluster": "control.testcluster.process:main",
+    "envtest_etcd": "control.envtest.etcd:main",
+    "envtest_apiserver": "control.envtest.apiserver:main",
     "backup_job": "steersman_cli.backup.scheduled:main",
     "steer_dns": "net.dns.process:main",
     "release_tables": "net.kernel.ownership:main",

@@ -46,6 +46,7 @@ COMMANDS = {
     "doctor": "admin.doctor",
     "drain": "admin.drain",
     "edit": "objects.edit",
+    "envtest": "apps.envtest",
     "events": "objects.events",
     "exec": "containers.exec",
     "explain": "objects.explain",
@@ -93,6 +94,7 @@ SECTIONS = {
     "Cluster management commands": (
         "lab",
         "test-cluster",
+        "envtest",
         "cluster",
         "cluster-info",
         "user",

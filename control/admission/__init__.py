@@ -92,6 +92,44 @@ VALIDATING: Final[tuple[Step, ...]] = (
     foreignsettings.validate,
 )
 
+# The plug-ins that `Config.disabled` can name, with their steps. The names are those of kube-apiserver's flags.
+OWN_RULES: Final = "Steersman"  # the steps that Kubernetes lacks
+PLUGINS: Final[Mapping[str, tuple[Step, ...]]] = {
+    "DefaultIngressClass": (defaultingressclass.admit,),
+    "DefaultStorageClass": (),
+    "DefaultTolerationSeconds": (defaulttolerations.admit,),
+    "DenyServiceExternalIPs": (externalips.validate,),
+    "LimitRanger": (limitranger.admit, limitranger.validate),
+    "MutatingAdmissionPolicy": (),  # `control.api.webhooks.admission` checks the names of policies and webhooks
+    "MutatingAdmissionWebhook": (),
+    "NamespaceLifecycle": (namespacelifecycle.admit,),
+    "NodeRestriction": (noderestriction.admit,),
+    "PersistentVolumeClaimResize": (),  # `storageclass.admit` checks this name and DefaultStorageClass
+    "PodResizeValidator": (podresize.validate,),
+    "PodSecurity": (podsecurity.admit,),
+    "Priority": (priority.admit,),
+    "ResourceQuota": (),  # `control.api.writes.quota` checks this name
+    "RuntimeClass": (runtimeclass.admit,),
+    "ServiceAccount": (serviceaccount.admit, serviceaccount.validate),
+    "TaintNodesByCondition": (nodetaint.admit,),
+    "ValidatingAdmissionPolicy": (),
+    "ValidatingAdmissionWebhook": (),
+    OWN_RULES: (
+        agentversions.validate,
+        foreignsettings.admit,
+        foreignsettings.validate,
+        imagequota.validate,
+        ingressannotations.validate,
+        labpaths.validate,
+        proxysettings.validate,
+        sysctls.validate,
+        tracecollectors.validate,
+        trashperiod.validate,
+        volumedata.admit_claim,
+        volumedata.admit_volume,
+        volumedata.validate,
+    ),
+}
 
 # Steps that apply to some resources only, by plural and group. They are skipped for other resources, since most writes
 # need few steps.
@@ -161,17 +199,26 @@ def applicable_steps(
     return _select_steps(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
 
 
+@lru_cache(16)
+def _enabled(steps: tuple[Step, ...], disabled: frozenset[str]) -> tuple[Step, ...]:
+    skipped = {step for name in disabled for step in PLUGINS[name]}
+    return tuple(step for step in steps if step not in skipped)
+
+
+def _run(steps: tuple[Step, ...], request: Request, view: View) -> None:
+    if view.config.disabled:
+        steps = _enabled(steps, view.config.disabled)
+    applicable = applicable_steps(steps, request.operation, request.resource, request.caller.user, request.subresource)
+    run(applicable, request, view)
+
+
 def admit(request: Request, view: View) -> None:
     """Pass a request through the mutating steps, which change `request.document` in place.
 
     Raises:
         ApiError: the first refusal.
     """
-    run(
-        applicable_steps(MUTATING, request.operation, request.resource, request.caller.user, request.subresource),
-        request,
-        view,
-    )
+    _run(MUTATING, request, view)
 
 
 def validate(request: Request, view: View) -> None:
@@ -180,11 +227,7 @@ def validate(request: Request, view: View) -> None:
     Raises:
         ApiError: the first refusal.
     """
-    run(
-        applicable_steps(VALIDATING, request.operation, request.resource, request.caller.user, request.subresource),
-        request,
-        view,
-    )
+    _run(VALIDATING, request, view)
 
 
 __all__ = [
@@ -192,6 +235,8 @@ __all__ = [
     "CREATE",
     "DELETE",
     "MUTATING",
+    "OWN_RULES",
+    "PLUGINS",
     "UPDATE",
     "VALIDATING",
     "Config",

@@ -15,9 +15,9 @@ from steersman_common.volumes import classes
 def admit(request: Request, view: View) -> ApiError | None:
     if not request.concerns("persistentvolumeclaims") or request.subresource:
         return None
-    if request.operation == CREATE:
+    if request.operation == CREATE and "DefaultStorageClass" not in view.config.disabled:
         _choose_class(request.subject, view)
-    elif request.operation == UPDATE:
+    elif request.operation == UPDATE and "PersistentVolumeClaimResize" not in view.config.disabled:
         return _check_expansion(request, view)
     return None
 

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from control import admission
 from control.admission import View, noderestriction
-from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, require, signers
+from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, owners, require, signers
 from control.api.leadership import Leadership
 from control.api.unchanged_applies import UnchangedApplies
 from control.ca.identity import Caller
+from control.config.apiserver import ApiServerConfig
 from control.registry import REGISTRY, Context, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
@@ -23,6 +24,7 @@ from control.store.interface import Cause, KeyValue, Store
 from control.watchdog.timeslice import TimeSlice
 from steersman.clock import Clock, Entropy
 from steersman.document import Document
+from steersman.errors import forbidden
 from steersman.v1 import objects_pb2 as pb
 
 if TYPE_CHECKING:
@@ -58,6 +60,7 @@ class ClusterNetwork:
     cluster_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"
     node_cidr_mask: int = 24
+    node_ports: tuple[int, int] = ApiServerConfig().node_ports  # the first and the last
 
 
 @dataclass(frozen=True)
@@ -80,6 +83,8 @@ class ApiContext:
     # By `Resource.qualified`, subresource.
     actions: dict[tuple[str, str], SubresourceAction] = field(default_factory=dict)
     credentials_clock: Clock | None = None  # accepts a jump sooner than `clock` does
+    # If False, writes leave out what Kubernetes' controllers do: namespace defaults, pod CIDRs and counting for quotas.
+    has_controllers: bool = True
 
     @cached_property
     def authorizer(self) -> Authorizer:
@@ -185,6 +190,10 @@ class ApiContext:
 
         Raises ApiError Forbidden when a write would hand out rights that the caller does not hold.
         """
+        if self.admission.enforce_owner_permissions and (
+            problem := owners.problem(self.authorizer, self.registry, caller, resource, document, old, subresource)
+        ):
+            raise forbidden(resource.plural, document["metadata"].get("name", ""), problem, group=resource.group)
         if resource.group not in PERMISSION_GRANTING_GROUPS:
             return
         authorizer = self.authorizer
@@ -204,7 +213,7 @@ class ApiContext:
         Raises ApiError Forbidden if an agent acts on an object of another node, for example by requesting a token for
         that node's pod.
         """
-        if caller.node:
+        if caller.node and "NodeRestriction" not in self.admission.disabled:
             document = {**body, "metadata": {"name": name, "namespace": namespace}}
             request = admission.Request(admission.CREATE, resource, document, None, subresource, caller)
             refusal = noderestriction.admit(request, self.admission_view())

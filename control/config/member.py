@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from control.autoscale.prometheus.rules import ConfigurationError, read_configuration
+from control.config.apiserver import ApiServerConfig
 from control.config.profile import DEFAULT, PROFILES, Profile
 from control.controllers.network.addresspool import AddressPool, parse_pool
 from control.ingress.acme.settings import AcmeSettings
@@ -128,6 +129,7 @@ class MemberConfig:
     admission_control_config_file: Path | None = None  # an AdmissionConfiguration
     lab_node_paths: tuple[str, ...] = ()  # see `admission.Config`
     profile_name: str = DEFAULT
+    apiserver: ApiServerConfig = field(default_factory=ApiServerConfig)
 
     @property
     def profile(self) -> Profile:

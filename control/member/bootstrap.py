@@ -53,6 +53,8 @@ NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
 ACTOR: Final = builtin_definitions.MANAGER
 SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that publishes --service-cidr
 CHECK_PERIOD_S: Final = 1.0  # how often the leader checks for unreachable members and deleted objects
+# Endpoints cannot hold a loopback address. A kube-apiserver on loopback also publishes one that it does not listen on.
+UNREACHABLE: Final = {4: "198.51.100.1", 6: "2001:db8::1"}
 _API_LABEL: Final = "kubernetes.io/service-name"
 
 
@@ -111,7 +113,7 @@ def ingress_class(*, default: bool) -> Document:
 
 
 def services(service_cidr: str, dns_ip: str) -> list[Document]:
-    """The Services of the API and of DNS."""
+    """The Services of the API and, unless `dns_ip` is empty, of DNS."""
     api_labels = {"component": "apiserver", "provider": "kubernetes"}
     api_ports = [{"name": "https", "port": 443, "targetPort": 6443, "protocol": "TCP"}]
     dns_labels = {"k8s-app": "kube-dns", "kubernetes.io/name": "CoreDNS"}
@@ -119,10 +121,10 @@ def services(service_cidr: str, dns_ip: str) -> list[Document]:
         {"name": "dns", "port": 53, "targetPort": 53, "protocol": "UDP"},
         {"name": "dns-tcp", "port": 53, "targetPort": 53, "protocol": "TCP"},
     ]
-    return [
-        _service("default", "kubernetes", api_labels, first_address(service_cidr), api_ports),
-        _service("kube-system", "kube-dns", dns_labels, dns_ip, dns_ports),
-    ]
+    api = _service("default", "kubernetes", api_labels, first_address(service_cidr), api_ports)
+    if not dns_ip:
+        return [api]
+    return [api, _service("kube-system", "kube-dns", dns_labels, dns_ip, dns_ports)]
 
 
 def _service(namespace: str, name: str, labels: dict[str, str], address: str, ports: list[Document]) -> Document:
@@ -171,11 +173,6 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
     The same goes for the other `DEFAULTS`.
     """
     client = client.acting_as(ACTOR)
-    desired = objects(service_cidr, dns_ip)
-    settings = {default.annotation: default.value for default in DEFAULTS.values()}
-    if not balance_on_nodes:
-        del settings[nodebalancer.ENABLED]
-    desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
     # A cluster that already has a default class keeps it.
     needs_storage_default = not any(map(is_default, await client.list("storageclasses")))
     class_annotations = [
@@ -185,16 +182,42 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
         annotations.get(DEFAULT_INGRESS_CLASS) == "true" for annotations in class_annotations
     )
     builtin_classes = [storage_class(default=needs_storage_default), ingress_class(default=needs_ingress_default)]
-    # Namespaces are created first, because other objects are in them.
-    for group in (desired[: len(NAMESPACES)], [*desired[len(NAMESPACES) :], *builtin_classes]):
-        for object_name, error in (await _create_missing(client, group)).items():
-            log.warning("cannot create %s: %s", object_name, error)
+    await _create_initial(client, [*objects(service_cidr, dns_ip), *builtin_classes], balance_on_nodes=balance_on_nodes)
     if foreign.is_enabled((await client.get("namespaces", "kube-system"))["metadata"].get("annotations", {})):
         for object_name, error in (await _create_missing(client, [local_path_class()])).items():
             log.warning("cannot create %s: %s", object_name, error)
     await _publish_service_cidrs(client)
     await roles.ensure(client)
     await upkeep.ensure(client)
+
+
+async def ensure_for_api(client: AsyncClient, service_cidr: str, rest_address: str) -> None:
+    """Like `ensure`, but create only the objects that a kube-apiserver without controllers has."""
+    client = client.acting_as(ACTOR)
+    host, _, port = rest_address.rpartition(":")
+    address = ipaddress.ip_address(host.strip("[]"))
+    published = UNREACHABLE[address.version] if address.is_loopback else str(address)
+    endpoints = {
+        "apiVersion": "v1",
+        "kind": "Endpoints",
+        "metadata": {"name": "kubernetes", "namespace": "default"},
+        "subsets": [{"addresses": [{"ip": published}], "ports": [{"name": "https", "port": int(port)}]}],
+    }
+    await _create_initial(client, [*objects(service_cidr, ""), endpoints], balance_on_nodes=False)
+    await roles.ensure(client)
+    await upkeep.ensure(client)
+
+
+async def _create_initial(client: AsyncClient, desired: list[Document], *, balance_on_nodes: bool) -> None:
+    """Create the missing objects of a list that starts with `objects`. Raises ApiError."""
+    settings = {default.annotation: default.value for default in DEFAULTS.values()}
+    if not balance_on_nodes:
+        del settings[nodebalancer.ENABLED]
+    desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
+    # Namespaces are created first, because other objects are in them.
+    for group in (desired[: len(NAMESPACES)], desired[len(NAMESPACES) :]):
+        for object_name, error in (await _create_missing(client, group)).items():
+            log.warning("cannot create %s: %s", object_name, error)
 
 
 async def ensure_dual_stack(store: Store, ranges: dualstack.Ipv6Ranges) -> None:

@@ -10,22 +10,13 @@ from functools import partial
 from typing import Final
 
 from control.api.authentication.methods import Authentication
-from control.api.cluster.members import MemberAddresses, Members
-from control.api.context import ApiContext
-from control.api.customresources.controller import DefinitionController
-from control.api.flowcontrol import upkeep
-from control.api.handlers import Handlers
 from control.api.pythonpolicies.admission import PythonPolicies
 from control.api.pythonpolicies.controllers import PolicyControllers
 from control.api.pythonpolicies.extender import PolicyExtender
-from control.api.rest.aggregation import Aggregation
-from control.api.webhooks.typechecking import check_policies
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus.source import Prometheus
 from control.ca.certificates import CertificateAuthority
-from control.ca.identity import Caller
 from control.ca.tokens import JoinTokens
-from control.config.member import MemberConfig
 from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
 from control.controllers.manager import ControllerManager
 from control.controllers.network import announcer, loadbalancer
@@ -34,41 +25,29 @@ from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.ingress.controller import IngressController
 from control.member import apiaddress, bootstrap, relocation, volumecopies
+from control.member.apitasks import ApiTasks
 from control.member.supervision import Part, Pausable, supervise
 from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
 from control.sessions.feed import Feeds
 from control.sessions.service import SessionService
-from control.store.backend import Backend
-from steersman.client import AsyncClient
-from steersman_common.process.cancellation import cancel_all
 
 FORGET_TOKENS_S: Final = 3600.0  # between checks for join tokens that have expired
 
 
 @dataclass(kw_only=True)
-class LeaderTasks:
-    """The leader's tasks and their dependencies. The member calls `run` for each term in which it leads."""
+class LeaderTasks(ApiTasks):
+    """All of the leader's tasks, and their dependencies."""
 
-    config: MemberConfig
-    context: ApiContext
-    store: Backend
-    handlers: Handlers
-    client: AsyncClient
-    caller: Caller
-    members: Members
-    addresses: MemberAddresses
     sessions: SessionService
     tokens: JoinTokens
     authority: CertificateAuthority
     authentication: Authentication
-    aggregation: Aggregation
     policies: PythonPolicies
     metrics_cache: MetricsCache
     prometheus: Prometheus
     backup_schedule: Part
     paused_controllers: Callable[[], Collection[str]]
-    prepared_term: int = field(default=0, init=False)  # the last term whose initialization is complete
     _controllers: ControllerManager | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
@@ -81,15 +60,12 @@ class LeaderTasks:
     async def run(self) -> None:
         """Initialize the term, then run all leader tasks until cancelled."""
         config = self.config
-        await self.members.write(config.name, self.addresses, self.caller.user)
-        if config.dual_stack is not None:
-            await bootstrap.ensure_dual_stack(self.store, config.dual_stack)
+        await self._prepare()
         await bootstrap.ensure(
             self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
         )
         await volumecopies.hold_claims(self.client, self.store)
         await self.sessions.lease.load()
-        self.prepared_term = self.context.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
             "backup schedule": self.backup_schedule,
@@ -98,29 +74,16 @@ class LeaderTasks:
             "python policies": PolicyControllers(
                 self.policies, self.handlers, self.client, self.context.clock, self.context.entropy
             ).run,
-            "api endpoints": lambda: bootstrap.keep_api_published(
-                self.client, self.store, self.members, self.store.raft.status
-            ),
             "api address": lambda: apiaddress.keep(
                 self.client, self.store, self.members, self.store.raft.status, config.api_address
             ),
-            "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
             "definitions": lambda: bootstrap.keep_definitions(self.client, self.context.registry),
-            "api services": lambda: self.aggregation.reconcile(
-                self.handlers, self.caller, lambda: self.members.announced
-            ),
-            "flow control defaults": lambda: upkeep.keep(self.client),
-            "flow schemas": lambda: upkeep.report_dangling(self.context, self.client),
-            "admission policies": lambda: check_policies(self.context, self.client),
-            "custom resource definitions": DefinitionController(self.context, self.handlers, self.caller).run,
         }
         if isinstance(self.store.raft, RaftNode):
             parts["member addresses"] = partial(relocation.record_moves, self.store.raft)
-        tasks = [asyncio.create_task(supervise(name, part), name=name) for name, part in parts.items()]
         try:
-            await asyncio.gather(*tasks)
+            await self._run_tasks(parts)
         finally:
-            await cancel_all(*tasks)
             self.metrics_cache.clear()
 
     async def _keep_tokens(self) -> None:

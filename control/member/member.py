@@ -20,7 +20,6 @@ from typing import Any, Final
 
 from control.api.cluster.encryption import KeyRotation
 from control.config.member import MemberConfig
-from control.controllers import manager
 from control.member import backups, record, startup
 from control.member.ipv6listener import Ipv6Listener
 from control.member.parts import Parts
@@ -82,20 +81,45 @@ class Member:
             LogDamagedError, OSError: the data directory cannot be used.
         """
         config = self.config
-        parts = self.parts
-        servers = self.servers = Servers(parts)
-        await self.store.start()
-        await record.write(config, self.members)
+        servers = await self._load()
         await servers.start(rest_socket)
+        self._start_tasks()
+        ipv6 = Ipv6Listener(self.store, servers.rest)
+        self._tasks.append(asyncio.create_task(supervise("ipv6 listener", ipv6.follow), name="ipv6 listener"))
+        log.info(
+            "member %s is listening: gRPC on %s, node joins on %s, REST on %s",
+            config.name,
+            config.grpc_listen,
+            config.bootstrap_address,
+            config.rest_listen,
+        )
+
+    async def start_without_ports(self) -> Servers:
+        """Like `start`, for a caller that opens a port itself when the member is ready."""
+        servers = await self._load()
+        self._start_tasks()
+        return servers
+
+    async def _load(self) -> Servers:
+        self.servers = Servers(self.parts)
+        await self.store.start()
+        await record.write(self.config, self.members)
+        return self.servers
+
+    def _start_tasks(self) -> None:
+        config = self.config
+        parts = self.parts
         for name, part in (
             ("leadership", lambda: self.leadership.follow(self.store.leadership())),
             ("members", self.members.follow),
             ("member record", lambda: record.follow(config, self.members)),
-            ("ipv6 listener", Ipv6Listener(self.store, servers.rest).follow),
             ("revocations", parts.authentication.revocations.follow),
             ("watch permissions", self.handlers.watching.open.follow),
             ("announcement", self._announce),
-            ("leader", lambda: self.leadership.while_leading(lambda: supervise("leader tasks", parts.leader.run))),
+            (
+                "leader",
+                lambda: self.leadership.while_leading(lambda: supervise("leader tasks", parts.leader_tasks.run)),
+            ),
             ("follower sessions", self.sessions.follow),
             ("certificate", lambda: parts.certificate.keep(self._certificate_renewed)),
             ("encryption", self._follow_key_file),
@@ -107,14 +131,6 @@ class Member:
             ("remote apis", parts.aggregation.explore),
         ):
             self._tasks.append(asyncio.create_task(supervise(name, part), name=name))
-        log.info(
-            "member %s is listening: gRPC on %s, node joins on %s, REST on %s",
-            config.name,
-            config.grpc_listen,
-            config.bootstrap_address,
-            config.rest_listen,
-        )
-        manager.load()
 
     async def stop(self) -> None:
         """Shut down gracefully."""

@@ -7,9 +7,9 @@ Every part gets its collaborators in its constructor. Where an earlier part must
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from ipaddress import ip_network
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import grpc
 import grpc.aio
@@ -17,6 +17,7 @@ from prometheus_client import CollectorRegistry
 
 from control import admission
 from control.api.authentication.methods import authentication
+from control.api.authorization import ClusterAuthorizer
 from control.api.authorization import reviews as access_reviews
 from control.api.chain import Chain
 from control.api.cluster.backup_schedule import BackupScheduleHandlers, Scheduler
@@ -56,11 +57,11 @@ from control.images.service import ImageRegistry
 from control.insight.state import Collector, HealthMetrics
 from control.insight.targets import Targets
 from control.member import backups, startup
+from control.member.apitasks import ApiTasks
 from control.member.certificate import ServingCertificate
 from control.member.clusterview import ClusterView
 from control.member.diskspace import NodeFloor, export_disk_space
 from control.member.health import checks
-from control.member.leader import LeaderTasks
 from control.member.storage import backend
 from control.member.substitutes import Substitutes
 from control.raft.metrics import ClusterMetrics
@@ -80,6 +81,9 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1.streams_pb2 import DialStart, StreamFrame
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common.network.ipfamilies import host_of
+
+if TYPE_CHECKING:
+    from control.member.leader import LeaderTasks
 
 
 class Parts:
@@ -125,11 +129,11 @@ class Parts:
         self._build_extensions()
         self._build_metrics()
         self._build_sessions()
-        self._build_leader_tasks()
+        self.leader_tasks = self.leader if config.apiserver.has_controllers else self._api_tasks()
         self.checks = checks(
             self.context,
             self.store.raft.status,
-            lambda: self.leader.prepared_term,
+            lambda: self.leader_tasks.prepared_term,
             {
                 "custom resources": lambda: self.custom_resources.caught_up,
                 "aggregation": lambda: self.aggregation.caught_up,
@@ -141,21 +145,26 @@ class Parts:
     def _build_api(self, credentials_clock: Clock) -> None:
         """Build the handlers of objects, with admission, and the image registry."""
         config, clock, entropy = self.config, self.clock, self.entropy
-        network = ClusterNetwork(config.cluster_cidr, config.service_cidr, config.node_cidr_mask)
+        apiserver = config.apiserver
+        network = ClusterNetwork(config.cluster_cidr, config.service_cidr, config.node_cidr_mask, apiserver.node_ports)
         admission_config = admission.Config(
             not_ready_seconds=config.not_ready_toleration_s,
             unreachable_seconds=config.unreachable_toleration_s,
             service_accounts=True,
             pod_security=startup.pod_security(config),
-            deny_external_ips=config.profile.deny_external_ips,
+            deny_external_ips=config.profile.deny_external_ips or apiserver.deny_external_ips,
             lab_node_paths=config.lab_node_paths,
+            disabled=apiserver.disabled_admission,
+            enforce_owner_permissions=apiserver.enforce_owner_permissions,
         )
         self.context = ApiContext(
             self.store,
             self.leadership,
             clock,
             entropy,
-            registry=REGISTRY.copy(),
+            registry=REGISTRY.copy(without=apiserver.disabled_apis),
+            given_authorizer=ClusterAuthorizer(self.store, apiserver.authorization_modes),
+            has_controllers=apiserver.has_controllers,
             admission=admission_config,
             network=network,
             root_ca=self.authority.certificate_pem.decode(),
@@ -230,12 +239,13 @@ class Parts:
 
     def _build_extensions(self) -> None:
         """Build what users extend the API with: webhooks, aggregated APIs, custom resources and policies."""
-        client_certificate = self.pki.certificate, self.pki.key
+        apiserver = self.config.apiserver
+        client_certificate = apiserver.proxy_client or (self.pki.certificate, self.pki.key)
         substitutes = self._substitutes
         address_problem = partial(substitutes.address_problem, self.context.network) if substitutes else None
         local_port = substitutes.local_port if substitutes else None
         self.webhooks = WebhookClient(self.context, self._dial_pod, client_certificate, address_problem, local_port)
-        self.aggregation = Aggregation(self.context, self.webhooks)
+        self.aggregation = Aggregation(self.context, self.webhooks, apiserver.authentication_info)
         self.custom_resources = CustomResources(self.context, self._converter)
         self.policies: PythonPolicies = PythonPolicies(
             self.context, WebhooksAndPolicies(self.context, self.webhooks), trusted=substitutes is not None
@@ -286,8 +296,27 @@ class Parts:
             simulate_stream=substitutes.open_stream if substitutes else None,
         )
 
-    def _build_leader_tasks(self) -> None:
-        self.leader = LeaderTasks(
+    def _api_tasks(self) -> ApiTasks:
+        return ApiTasks(
+            config=self.config,
+            context=self.context,
+            store=self.store,
+            handlers=self.handlers,
+            client=self.client,
+            caller=self.caller,
+            members=self.members,
+            addresses=self.addresses(),
+            aggregation=self.aggregation,
+        )
+
+    @cached_property
+    def leader(self) -> LeaderTasks:
+        """The leader's tasks with the controllers. A member without controllers saves a fifth of its start."""
+        from control.controllers import manager  # noqa: PLC0415
+        from control.member.leader import LeaderTasks  # noqa: PLC0415
+
+        manager.load()
+        return LeaderTasks(
             config=self.config,
             context=self.context,
             store=self.store,

@@ -27,7 +27,6 @@ from control.api.rest.pages import Pages
 from control.api.rest.router import Router
 from control.api.rest.server import version_document
 from control.api.rest.streams.service import Streams
-from control.api.scheduling import SchedulingHandlers
 from control.controllers.network.addresspool import parse_pool
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
@@ -62,15 +61,19 @@ class Servers:
         self.grpc = GrpcServer(config.grpc_listen, parts.pki, chain, (*for_users, *for_peers))
         self.bridged = BridgedServer(bridge.address, chain, for_users)
         self.bootstrap = BootstrapServer(config.bootstrap_address, parts.pki, chain, parts.sessions.bootstrap.service)
-        self.rest = RestServer(config.rest_listen, parts.pki, _router(parts), bridge)
+        self.rest = RestServer(config.rest_listen, parts.pki, _router(parts), bridge, config.apiserver)
 
     async def start(self, rest_socket: socket.socket | None) -> None:
         """Open the ports. Raises ListenError."""
-        await self.bridged.start()
-        await self.rest.start(rest_socket)
+        await self.start_rest(rest_socket)
         await self.bootstrap.start()
         await self.grpc.start()
         await self._set_serving(True)
+
+    async def start_rest(self, rest_socket: socket.socket | None) -> None:
+        """Open only the REST port, which also serves gRPC. Raises ListenError."""
+        await self.bridged.start()
+        await self.rest.start(rest_socket)
 
     async def drain(self) -> None:
         """Fail the health checks, so that load balancers and clients go to other members."""
@@ -112,15 +115,21 @@ def _user_services(parts: Parts) -> tuple[Service, ...]:
         parts.backup_schedule,
         parts.link,
     )
-    scheduling = SchedulingHandlers(parts.context, parts.handlers, parts.leader.offers)
     return (
         ObjectsServicer(parts.handlers, parts.link).service,
         cluster.service,
         EncryptionServicer(parts.encryption, parts.link).service,
-        SchedulingServicer(scheduling, parts.link).service,
+        *([_scheduling_service(parts)] if config.apiserver.has_controllers else []),
         SimulationServicer(parts.handlers.simulations, parts.reports, parts.context.registry).service,
         servicers.Streams(parts.sessions, admit=partial(stream_access.admit, parts.context)).service,
     )
+
+
+def _scheduling_service(parts: Parts) -> Service:
+    from control.api.scheduling import SchedulingHandlers  # noqa: PLC0415 - loads the scheduler and NumPy
+
+    scheduling = SchedulingHandlers(parts.context, parts.handlers, parts.leader.offers)
+    return SchedulingServicer(scheduling, parts.link).service
 
 
 def _router(parts: Parts) -> Router:
@@ -150,6 +159,7 @@ def _router(parts: Parts) -> Router:
         aggregation=parts.aggregation,
         custom_metrics=custom_metrics,
         image_routes=ImageRoutes(parts.context, parts.images),
+        notices=parts.config.apiserver.notices,
     )
 
 

@@ -8,6 +8,7 @@ from prometheus_client import CollectorRegistry
 
 from control.ca.files import PkiFolder
 from control.config.member import EMBEDDED, MemberConfig
+from control.raft.files import UnsyncedFiles
 from control.raft.interface import RaftConfig, StateMachine, TlsFiles
 from control.raft.metrics import RaftMetrics
 from control.raft.node import RaftNode
@@ -33,7 +34,9 @@ def backend(
     if config.store == EMBEDDED:
 
         def raft(machine: StateMachine) -> RaftNode:
-            return RaftNode(_raft_config(config, pki), machine, clock, entropy, metrics=RaftMetrics(registry))
+            files = None if config.apiserver.sync_writes else UnsyncedFiles(config.data_dir / "raft")
+            metrics = RaftMetrics(registry)
+            return RaftNode(_raft_config(config, pki), machine, clock, entropy, files=files, metrics=metrics)
 
         return EmbeddedStore(raft, clock, budget=budget, registry=registry, cipher=cipher)
     from control.store.etcd.store import EtcdStore  # noqa: PLC0415 - only with --store etcd://

@@ -130,6 +130,11 @@ class OsFile:
         os.close(self._fd)
 
 
+class _UnsyncedFile(OsFile):
+    def sync(self) -> None:
+        pass
+
+
 class OsFiles:
     """A real directory, which is created if it does not exist."""
 
@@ -168,6 +173,16 @@ class OsFiles:
     def free(self) -> int:
         stats = os.statvfs(self.folder)
         return stats.f_bavail * stats.f_frsize
+
+
+class UnsyncedFiles(OsFiles):
+    """Like etcd's --unsafe-no-fsync, for tests: the data survives a killed process, but not a power loss."""
+
+    def open(self, name: str, *, create: bool = True) -> OsFile:
+        return _UnsyncedFile(self.folder / name, create=create)
+
+    def sync_folder(self) -> None:
+        pass
 
 
 class MemoryFile:

@@ -8,7 +8,7 @@ the `Resource`, so adding a kind means adding a value, and custom kinds can be a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final, Protocol
@@ -382,9 +382,12 @@ class Registry:
         self.resources: tuple[Resource, ...] = ()
         self._index(self._builtin)
 
-    def copy(self) -> Registry:
-        """Return a registry of the same built-in kinds, for one member to add custom kinds to."""
-        return Registry(self._builtin)
+    def copy(self, without: Container[str] = ()) -> Registry:
+        """Return a registry of the same built-in kinds, for one member to add custom kinds to.
+
+        `without` lists API versions to leave out.
+        """
+        return Registry(resource for resource in self._builtin if resource.api_version not in without)
 
     def set_custom(self, resources: Iterable[Resource]) -> None:
         """Replace the served custom kinds.

@@ -139,6 +139,7 @@ _ALL = (
     # Other programs.
     Suite("clients", "The SDK's types, and its example", ("examples/controller/test_website.py",), budget_min=0.5),
     Suite("grpc", "The gRPC examples in Go and Java, grpcurl, and buf lint", budget_min=0.5),
+    Suite("envtest", "The example operator in Go, on steer envtest", needs=(), budget_min=0.5),
     Suite("libraries", "The clients of Go, Java and JavaScript on three members, through faults", budget_min=4),
     Suite(
         "test-clusters",

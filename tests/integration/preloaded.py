@@ -4,7 +4,9 @@ import gc
 
 import uvloop  # noqa: F401
 
+import control.api.scheduling
 import control.main
+import control.member.leader
 import control.member.member  # noqa: F401
 from control.controllers import manager
 

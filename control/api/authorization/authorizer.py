@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final
 
 from control.api.authorization.access import Access
@@ -10,6 +11,7 @@ from control.api.authorization.rbac import Roles, Rules
 from control.api.authorization.rules import EVERYTHING
 from control.api.authorization.trash import access_to_claims
 from control.ca.identity import MASTERS, MEMBERS, Caller
+from control.config.apiserver import ALWAYS_ALLOW, NODE, RBAC
 from control.store.interface import Store
 
 PRIVILEGED_GROUPS: Final = frozenset((MASTERS, MEMBERS))
@@ -25,19 +27,23 @@ def is_superuser(caller: Caller) -> bool:
 class ClusterAuthorizer:
     """Authorizes requests from this member's local copy of the store."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, modes: Container[str] = (NODE, RBAC)) -> None:
+        """`modes` are those of kube-apiserver's --authorization-mode."""
+        self._allows_all = ALWAYS_ALLOW in modes
+        self._asks_nodes = NODE in modes
+        self._asks_roles = RBAC in modes
         self._store = store
         self.roles = Roles(store)
         self.nodes = NodeAuthorizer(store)
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
         """Return None to allow the access, or else the reason for refusing, which may be empty."""
-        if not PRIVILEGED_GROUPS.isdisjoint(caller.groups):
+        if not PRIVILEGED_GROUPS.isdisjoint(caller.groups) or self._allows_all:
             return None
         node = caller.node
-        node_refusal = self.nodes.refusal(node, access) if node else ""
-        if node_refusal is None:
-            return None
+        node_refusal = self.nodes.refusal(node, access) if node and self._asks_nodes else ""
+        if node_refusal is None or not self._asks_roles:
+            return node_refusal
         rbac_refusal = self.roles.refusal(caller, access)
         if rbac_refusal is None:
             return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
@@ -19,10 +19,12 @@ from control.api.cluster.users import UserHandlers
 from control.api.grpc import ignored_fields
 from control.api.grpc.forwarding import LeaderClient
 from control.api.handlers import Handlers
-from control.api.scheduling import SchedulingHandlers
 from control.ca.identity import Caller
 from control.transport.rpc import Service
 from steersman.v1 import cluster_pb2, encryption_pb2, objects_pb2, scheduling_pb2
+
+if TYPE_CHECKING:
+    from control.api.scheduling import SchedulingHandlers
 
 Handler = Callable[[Any, Caller], Awaitable[Any]]
 

@@ -69,7 +69,11 @@ class Aggregation:
         caught_up: whether the APIServices that existed at startup have been loaded.
     """
 
-    def __init__(self, context: ApiContext, client: WebhookClient) -> None:
+    def __init__(
+        self, context: ApiContext, client: WebhookClient, authentication_info: Mapping[str, str] | None = None
+    ) -> None:
+        """`authentication_info` replaces the data of the authentication ConfigMap."""
+        self._authentication_info = authentication_info
         self._context = context
         self._client = client
         self._remote: dict[tuple[str, str], Document] = {}
@@ -247,7 +251,9 @@ class Aggregation:
         existing = self._context.find("ConfigMap", "kube-system", AUTHENTICATION_CONFIG_MAP)
         if existing is not None and UID_HEADERS not in (existing.get("data") or {}):
             del document["data"][UID_HEADERS]  # of an older cluster, whose remote servers must see no change
-        if existing is not None and existing.get("data") == document["data"]:
+        if self._authentication_info is not None:
+            document["data"] = dict(self._authentication_info)
+        if existing is not None and existing.get("data", {}) == document["data"]:
             return
         encoded = pb.Object(json=registry.text(document).encode())
         if existing is None:

@@ -75,6 +75,7 @@ class Router:
         aggregation: Aggregation,
         custom_metrics: CustomMetrics,
         image_routes: images.ImageRoutes,
+        notices: tuple[str, ...] = (),
     ) -> None:
         context = handlers.context
         self._chain = chain
@@ -87,6 +88,7 @@ class Router:
         )
         self._context = context
         self._on_warning = handlers.on_warning
+        self._notices = notices
         self._pages = pages
         self._streams = streams
         self._aggregation = aggregation
@@ -126,6 +128,9 @@ class Router:
             response = _error_response(request, exchange.path, error)
         if isinstance(response, Response):
             exchange.add_headers(response.headers)
+            if self._notices and request_info(exchange.path) is not None:
+                responses.add_warnings(response.headers, self._notices)
+                self._notices = ()
         if self._on_warning is not None:
             for warning in responses.warnings_of(response.headers):
                 self._on_warning(f"{request.method} {exchange.path}", warning)

@@ -36,6 +36,7 @@ from control.api.rest.request import Request, StreamedRequest
 from control.api.rest.responses import Response
 from control.api.rest.router import Router
 from control.ca.files import PkiFolder
+from control.config.apiserver import ApiServerConfig, KeyPair
 from steersman.errors import ApiError
 from steersman_common.network.ipfamilies import IPV4, IPV6, host_of
 from steersman_common.transport import http2library
@@ -53,10 +54,12 @@ EADDRINUSE: Final = 98
 class RestServer:
     """One HTTPS port."""
 
-    def __init__(self, address: str, pki: PkiFolder, router: Router, bridge: GrpcBridge) -> None:
+    def __init__(
+        self, address: str, pki: PkiFolder, router: Router, bridge: GrpcBridge, config: ApiServerConfig
+    ) -> None:
         self._bridge = bridge
         self._address = address
-        self._pki = pki
+        self._serving = config.serving or KeyPair(pki.certificate, pki.key)
         self._router = router
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._tls.sslobject_class = _AlertingSSLObject
@@ -66,6 +69,8 @@ class RestServer:
         self._tls.num_tickets = 0
         self._tls.verify_mode = ssl.CERT_OPTIONAL
         self._tls.load_verify_locations(str(pki.ca_certificate))
+        if config.client_ca is not None:
+            self._tls.load_verify_locations(config.client_ca)
         self._has_http2 = library.load() is not None
         # Without the library, only gRPC clients get HTTP/2, because they offer nothing else.
         self._tls.set_alpn_protocols(["h2", "http/1.1"] if self._has_http2 else ["http/1.1", "h2"])
@@ -80,7 +85,7 @@ class RestServer:
 
     def reload(self) -> None:
         """Read the member's certificate again; the next handshake presents it. Raises OSError, ssl.SSLError."""
-        self._tls.load_cert_chain(str(self._pki.certificate), str(self._pki.key))
+        self._tls.load_cert_chain(self._serving.certificate, self._serving.key)
 
     async def start(self, bound: socket.socket | None = None) -> None:
         """Listen. `bound` is a socket that already has the address. Raises ListenError."""

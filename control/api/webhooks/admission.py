@@ -36,6 +36,7 @@ from control.api.webhooks.matching import Mutator, matching_resource, review_req
 from control.api.webhooks.policies import Policies
 from control.api.webhooks.responses import read_verdict
 from control.registry import Resource
+from control.registry.kinds.admissionpolicies import MUTATING_POLICIES, POLICIES
 from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, REVIEW_VERSIONS, VALIDATING_WEBHOOKS
 from control.registry.merge import as_sent
 from control.registry.patches import json_patch
@@ -47,6 +48,12 @@ from steersman.errors import ApiError, bad_request
 log = logging.getLogger("control.webhooks")
 
 PREFIX: Final = "/admissionregistration.k8s.io/"
+PLUGIN_KINDS: Final = {
+    "MutatingAdmissionPolicy": MUTATING_POLICIES,
+    "MutatingAdmissionWebhook": MUTATING_WEBHOOKS,
+    "ValidatingAdmissionPolicy": POLICIES,
+    "ValidatingAdmissionWebhook": VALIDATING_WEBHOOKS,
+}
 # Fields that differ each time a write is planned.
 VOLATILE: Final = ("uid", "creationTimestamp", "managedFields", "resourceVersion")
 _LABELS: Final = ("name", "operation", "type")
@@ -102,7 +109,9 @@ class WebhooksAndPolicies:
     def take(self, stored: dict[str, Document]) -> None:
         """Load configurations, by their keys in the store."""
         previous_names = self._webhook_names()
-        self._stored = stored
+        disabled = self._context.admission.disabled
+        prefixes = tuple(kind.prefix for name, kind in PLUGIN_KINDS.items() if name in disabled)
+        self._stored = {key: document for key, document in stored.items() if not key.startswith(prefixes)}
         self._arrange()
         for name in previous_names - self._webhook_names():
             for metric in (REQUESTS, DURATION, REJECTED, FAILED_OPEN):

@@ -34,7 +34,6 @@ CLUSTER_IPS: Final = "/allocations/clusterips/"
 NODE_PORTS: Final = "/allocations/nodeports/"
 NODE_CIDRS: Final = "/allocations/nodecidrs/"
 
-NODE_PORT_RANGE: Final = range(30_000, 32_768)  # Kubernetes' default
 # The lowest addresses are left for Services that request a specific one (kubernetes .1, dns .10), unless all others are
 # allocated (KEP-3070).
 MIN_RESERVED, MAX_RESERVED, RESERVED_SHARE = 16, 256, 16
@@ -70,6 +69,8 @@ class Allocator:
         self._context = context
         self._services = ipaddress.ip_network(context.network.service_cidr)
         self._cluster = ipaddress.ip_network(context.network.cluster_cidr)
+        first_port, last_port = context.network.node_ports
+        self._port_range = range(first_port, last_port + 1)
         self._reserved: set[str] = set()
         # For each pod range, the node CIDR to try first. It follows the newest, so that a search is short and a freed
         # CIDR is not reused at once.
@@ -143,7 +144,7 @@ class Allocator:
         try:
             if resource.qualified == "services":
                 await self._service(old, document, allocation)
-            elif resource.qualified == "nodes":
+            elif resource.qualified == "nodes" and self._context.has_controllers:
                 await self._node(old, document, allocation)
             elif resource is SERVICE_RANGES and old.get("spec") != document["spec"]:
                 await self._check_service_cidr(document, allocation)
@@ -158,7 +159,7 @@ class Allocator:
         """Return the operations that free an object's allocations. For a Node, they also revoke its certificates."""
         if resource.qualified == "services":
             return [Delete(key) for key in (*_cluster_ips(document), *_node_ports(document))]
-        if resource.qualified == "nodes":
+        if resource.qualified == "nodes" and self._context.has_controllers:
             name, keys = document["metadata"]["name"], NodeKeys(self._context.store)
             revocation = node_revocation(name, keys.revocation_time(name, self._context.clock.now()))
             return [*map(Delete, _pod_cidrs(document)), revocation]
@@ -252,12 +253,12 @@ class Allocator:
             key = f"{NODE_PORTS}{protocol}-{port['nodePort']}"
             if key in before or key in allocation.reserved:
                 continue
-            if port["nodePort"] not in NODE_PORT_RANGE:
+            if port["nodePort"] not in self._port_range:
                 raise _invalid_field(
                     document,
                     path,
                     f"Invalid value: {port['nodePort']}: provided port is not in the valid range. "
-                    f"The range of valid ports is {NODE_PORT_RANGE.start}-{NODE_PORT_RANGE.stop - 1}",
+                    f"The range of valid ports is {self._port_range.start}-{self._port_range.stop - 1}",
                 )
             if await self._is_allocated(key):
                 raise _invalid_field(
@@ -293,8 +294,9 @@ class Allocator:
         return await self._free_node_port([port.get("protocol", "TCP") for port in ports], document, path, allocation)
 
     async def _free_node_port(self, protocols: list[str], document: Document, path: str, allocation: Allocation) -> int:
-        for number in _search_order(RESERVED_PORTS, len(NODE_PORT_RANGE), self._start(allocation, path)):
-            port = NODE_PORT_RANGE[number]
+        size = len(self._port_range)
+        for number in _search_order(min(RESERVED_PORTS, size), size, self._start(allocation, path)):
+            port = self._port_range[number]
             taken = [await self._is_allocated(f"{NODE_PORTS}{protocol}-{port}") for protocol in protocols]
             if not any(taken):
                 return port

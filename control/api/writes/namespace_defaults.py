@@ -17,7 +17,7 @@ from steersman_common.cluster.namespacedefaults import default_account, root_ca_
 
 def operations(context: ApiContext, namespace: str) -> list[Put]:
     """Return the puts that belong in the transaction of a new namespace."""
-    if not context.root_ca:
+    if not (context.root_ca and context.has_controllers):
         return []
     puts = []
     for document in (default_account(namespace), root_ca_config_map(namespace, context.root_ca)):

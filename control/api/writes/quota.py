@@ -56,6 +56,10 @@ class QuotaAccounting:
         if not namespace or not resourcequota.is_counted(resource):
             return ()
         is_quota = resource.qualified == "resourcequotas"
+        if "ResourceQuota" in self._context.admission.disabled:
+            return ()
+        if not self._context.has_controllers and (is_quota or after is None):
+            return ()  # the test writes a quota's status, and nothing lowers it
         if is_quota and before is not None and after is not None:  # clients cannot set `used`
             after["status"] = {**after.get("status", {}), "used": before.get("status", {}).get("used", {})}
         if before is not None and after is not None and _same_usage(resource, before, after):
@@ -63,7 +67,8 @@ class QuotaAccounting:
         key = ORDER + namespace
         order_kv = self._context.store.peek(key)
         order_revision = order_kv.mod_revision if order_kv is not None else 0
-        charges = self._charged(resource, namespace, before, after) if order_kv is not None else []
+        may_have_quota = order_kv is not None or not self._context.has_controllers
+        charges = self._charged(resource, namespace, before, after) if may_have_quota else []
         if is_quota and _limits(before) != _limits(after):
             if after is not None and not dry_run:
                 after["status"] = self._counted(after, is_new=before is None)
@@ -86,6 +91,8 @@ class QuotaAccounting:
         charges: list[Op] = []
         for kv in self._context.store.present(RESOURCE_QUOTAS.namespace_prefix(namespace)).kvs:
             quota = decode_stored(kv.value)
+            if not self._context.has_controllers and not quota.get("status", {}).get("hard"):
+                continue  # in Kubernetes, a quota applies once it has a status
             is_same_quota = (after or before or {})["metadata"].get("uid") == quota["metadata"].get("uid")
             if is_same_quota:
                 continue  # `_counted` includes the quota itself

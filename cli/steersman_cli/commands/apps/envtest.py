@@ -1,0 +1,120 @@
+"""`envtest`: writes the scripts that controller-runtime's envtest starts as etcd, kube-apiserver and kubectl."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shlex
+import shutil
+import sys
+from pathlib import Path
+from typing import Final
+
+import click
+
+from steersman._files import write_atomically
+from steersman.version import KUBERNETES_VERSION, VERSION
+from steersman_cli.framework.servers import require_servers
+from steersman_cli.framework.session import Session
+
+# This identifies the files that may be replaced, so it must never change.
+HEADER: Final = "#!/bin/sh\n# Written by `steer envtest`, which replaces this file when it runs again.\n"
+# These would make envtest use other programs, or a real cluster.
+OVERRIDING_VARIABLES: Final = ("TEST_ASSET_ETCD", "TEST_ASSET_KUBE_APISERVER", "USE_EXISTING_CLUSTER")
+
+# envtest runs --help to look for flags, so that must not cost a start of Python. It also discards a program's output.
+SERVER: Final = """
+if [ ! -x {python} ] || [ ! -f {entry} ]; then
+    message='steer envtest: Steersman was moved or removed. Run this again: eval "$(steer envtest)"'
+    echo "$message" >&2
+    {{ echo "$message" >>/dev/tty || echo "$message" >>/proc/$PPID/fd/2; }} 2>/dev/null
+    exit 1
+fi
+case $1 in
+-h | --help) echo "Steersman's stand-in for {name}. See docs/guides/envtest.md."; exit ;;
+--version) echo {version}; exit ;;
+esac
+unset PYTHONDONTWRITEBYTECODE PYTHONASYNCIODEBUG PYTHONDEVMODE PYTHONTRACEMALLOC PYTHONWARNINGS
+exec {python} {entry} {program} $PPID "$@"
+"""
+# The first real kubectl on the PATH, which may also hold scripts like this one. Without one, steer.
+KUBECTL: Final = """
+set -f
+IFS=:
+for directory in $PATH; do
+    candidate=$directory/kubectl
+    if [ -f "$candidate" ] && [ -x "$candidate" ] && ! head -c 100 "$candidate" | grep -q 'Written by .steer envtest'; then
+        exec "$candidate" "$@"
+    fi
+done
+exec {python} -P -m steersman_cli "$@"
+"""
+
+
+@click.command()
+@click.argument("directory", required=False, type=click.Path(path_type=Path, file_okay=False))
+@click.pass_obj
+def envtest(session: Session, /, directory: Path | None) -> None:
+    """Make Go tests that use controller-runtime's envtest run on Steersman.
+
+    It writes the scripts etcd, kube-apiserver and kubectl to DIRECTORY, and prints the variables to set. The default
+    directory is in ~/.cache/steersman. Files that it did not write are never replaced.
+
+    As with envtest, there are no controllers or nodes. Set STEERSMAN_ENVTEST_CONTROLLERS=true to get the
+    controllers and a simulated node.
+
+    \b
+    Examples:
+      # Pass the output to your shell's eval, then run `make test`
+      steer envtest
+      steer envtest bin/steersman
+    """
+    if session.config or session.cluster or session.explicit_namespace:
+        raise click.UsageError("envtest uses no cluster: remove --kubeconfig, --context, --cluster and --namespace")
+    if os.name == "nt":
+        raise click.ClickException("the API server cannot run on Windows: use WSL 2")
+    scripts = _scripts(require_servers("steer envtest").__file__)
+    directory = (directory or _default_directory()).absolute()
+    try:
+        if foreign := [name for name in scripts if _is_foreign(directory / name)]:
+            raise click.ClickException(
+                f"{directory} already has {' and '.join(foreign)}, which `steer envtest` did not write: choose "
+                "another directory"
+            )
+        directory.mkdir(parents=True, exist_ok=True)
+        for name, script in scripts.items():
+            write_atomically(directory / name, script, 0o755)  # other suites may be running
+    except OSError as error:
+        raise click.ClickException(f"cannot write to {directory}: {error.strerror}: choose another directory") from None
+    if shutil.which("kubectl") is None:
+        click.echo("Warning: kubectl is not installed, so tests that run it get steer instead.", err=True)
+    click.echo(f"export KUBEBUILDER_ASSETS={shlex.quote(str(directory))}")
+    click.echo("export ENVTEST_USE_ENV=true")  # setup-envtest then prints this directory, and downloads nothing
+    for name in OVERRIDING_VARIABLES:
+        if name in os.environ:
+            click.echo(f"unset {name}")
+
+
+def _scripts(entry: str) -> dict[str, str]:
+    python = shlex.quote(sys.executable)
+    scripts = {"kubectl": HEADER + KUBECTL.format(python=python)}
+    for name, program, version in (
+        ("etcd", "envtest-etcd", f"Steersman {VERSION}"),
+        ("kube-apiserver", "envtest-apiserver", f"Kubernetes {KUBERNETES_VERSION}"),
+    ):
+        fields = {"name": name, "program": program, "version": version}
+        scripts[name] = HEADER + SERVER.format(python=python, entry=shlex.quote(entry), **fields)
+    return scripts
+
+
+def _default_directory() -> Path:
+    """Each installation has its own, so that one project's virtual environment cannot redirect another's tests."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    return cache / "steersman/envtest" / hashlib.sha256(os.fsencode(sys.prefix)).hexdigest()[:12]
+
+
+def _is_foreign(path: Path) -> bool:
+    if path.is_symlink() or not path.is_file():
+        return os.path.lexists(path)
+    with path.open("rb") as file:
+        return file.read(len(HEADER)) != HEADER.encode()

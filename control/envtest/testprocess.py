@@ -1,0 +1,48 @@
+"""The test's process, which starts envtest's programs: reports to its user, and cleanup after it is killed."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+CHECK_PERIOD_S: Final = 0.25  # between checks that the test is still running
+TEMPORARY_PREFIX: Final = "k8s_test_framework_"  # of the directories that envtest creates, and deletes in Stop()
+
+
+class Parent:
+    """The process that has started this one."""
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+
+    @property
+    def is_running(self) -> bool:
+        return os.getppid() == self._pid
+
+    def tell(self, message: str) -> None:
+        """Print a message. envtest discards our output by default, so it then goes to the terminal or to the test's."""
+        line = f"steer envtest: {message}\n"
+        sys.stderr.write(line)
+        sys.stderr.flush()
+        if not os.path.samestat(os.fstat(sys.stderr.fileno()), Path(os.devnull).stat()):
+            return
+        signal.signal(signal.SIGTTOU, signal.SIG_IGN)  # envtest has put us in a background process group
+        for path in ("/dev/tty", f"/proc/{self._pid}/fd/2"):
+            with suppress(OSError):
+                descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY)
+                with os.fdopen(descriptor, "w") as output:
+                    output.write(line)
+                return
+
+
+def delete_temporary(*directories: Path) -> None:
+    """Delete those directories that envtest would have deleted, had the test not been killed."""
+    import shutil  # noqa: PLC0415 - etcd must start within envtest's first poll
+
+    for directory in directories:
+        if directory.name.startswith(TEMPORARY_PREFIX):
+            shutil.rmtree(directory, ignore_errors=True)

@@ -1,0 +1,92 @@
+"""Which of kube-apiserver's flags are reported, and which are refused."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from control.envtest import gates
+from control.envtest.arguments import Arguments, UsageError
+from control.envtest.flags import translate
+from tests.check.parts import ROOT
+
+
+def configure(*flags: str, has_controllers: bool = False):
+    config = translate(Arguments(flags), Path("/data"), Path("/certs"), has_controllers=has_controllers).member
+    config.check()
+    return config
+
+
+@pytest.mark.parametrize(
+    "flag",
+    [
+        "--authorization-mode=Webhook",
+        "--disable-admission-plugins=StorageObjectInUseProtection",
+        "--disable-admission-plugins=Steersman",
+        "--enable-admission-plugins=AlwaysPullImages",
+        "--feature-gates=DynamicResourceAllocation=true",
+        "--feature-gates=WatchList=false",
+        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+        "--runtime-config=api/all=true",
+        "--runtime-config=api/all=false",
+        "--runtime-config=apps/v1/deployments=false",
+        "--runtime-config=rbac.authorization.k8s.io/v1=false",
+    ],
+)
+def test_item_without_effect_is_named(flag):
+    assert configure(flag).apiserver.notices == (f"these flags of kube-apiserver have no effect: {flag}",)
+
+
+def test_unknown_flags_and_other_values_are_named():
+    (notice,) = configure("--audit-log-path=-", "-v", "4", "", "--allow-privileged=false", "--new").apiserver.notices
+    assert notice.endswith(": --audit-log-path, --v, --allow-privileged, --new")
+
+
+@pytest.mark.parametrize(
+    "flag",
+    [
+        "--allow-privileged",
+        "--enable-admission-plugins=MutatingAdmissionWebhook,NamespaceExists",
+        "--feature-gates=MutatingAdmissionPolicy=true",
+        "--insecure-port=0",
+        "--runtime-config=apps/v1,batch/v1beta1=false,api/alpha=false",
+        "--service-cluster-ip-range=10.0.0.1/8",
+    ],
+)
+def test_satisfied_flag_is_not_named(flag):
+    assert configure(flag).apiserver.notices == ()
+
+
+def test_controllers_keep_their_apis():
+    config = configure("--runtime-config=batch/v1=false", has_controllers=True).apiserver
+    assert not config.disabled_apis
+    assert config.notices
+
+
+def test_older_admission_flag_lists_all_plugins():
+    disabled = configure("--admission-control=MutatingAdmissionWebhook").apiserver.disabled_admission
+    assert "NamespaceLifecycle" in disabled
+    assert "MutatingAdmissionWebhook" not in disabled
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        "--bind-address=somewhere",
+        "--client-ca-file=/missing",
+        "--enable-admission-plugins=Priority --disable-admission-plugins=Priority",
+        "--secure-port=many",
+        "--service-cluster-ip-range=10.0.0.0/24,10.1.0.0/24",
+        "--service-cluster-ip-range=10.0.0.0/30",
+        "--service-node-port-range=9-1",
+        "--tls-cert-file=/dev/null",
+    ],
+)
+def test_invalid_flag_is_named(flags):
+    with pytest.raises(UsageError, match=flags.partition("=")[0]):
+        configure(*flags.split())
+
+
+def test_implemented_gates_are_those_of_the_reference():
+    section = (ROOT / "docs/reference/feature-gates.md").read_text().split("## Implemented gates")[1].split("##")[0]
+    assert sorted(gates.IMPLEMENTED) == sorted(re.findall(r"`(\w+)`", section))
