@@ -39,7 +39,8 @@ class Server:
 
     async def start(self, listener: socket.socket) -> None:
         servers = await self._member.start_without_ports()
-        while not await self._member.is_ready():
+        tasks = self._member.parts.leader_tasks
+        while not (tasks.prepared_term and await self._member.is_ready()):  # the first test is much cheaper
             await asyncio.sleep(POLL_S)
         if self._simulation is not None:
             await self._simulation.start()

@@ -1140,6 +1140,8 @@ steer edit --save-config: {takes: nothing}
 steer edit --show-managed-fields: {takes: nothing}
 steer edit -o: {takes: form}
 steer edit <1>: {takes: text, values: -1, required: true}
+steer envtest: {does: command}
+steer envtest <1>: {takes: directory}
 steer events: {does: command}
 steer events --all-namespaces: {takes: nothing}
 steer events --for: {takes: text}
