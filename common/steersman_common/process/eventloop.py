@@ -35,5 +35,7 @@ class EventLoop(uvloop.Loop):
 
 def _drain(wake_ups: socket.socket, reader: Callable[..., Any], *args: Any) -> None:
     with suppress(BlockingIOError):
-        wake_ups.recv(4096)
+        pending = len(wake_ups.recv(4096, socket.MSG_PEEK))
+        if pending > 1:  # older versions of the reader fail unless one byte is left for them
+            wake_ups.recv(pending - 1)
     reader(*args)
