@@ -9,6 +9,7 @@ from typing import Final
 from installer.upgradecheck import podfields, workloads
 from installer.upgradecheck.report import Finding, Report
 from installer.upgradecheck.state import Cluster, label, pages
+from node.volumes.volumes import VOLUME_GID
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
@@ -98,6 +99,12 @@ async def _held_claims(client: AsyncClient, _settings: Namespace) -> AsyncIterat
             yield f"{label('pvc', claim)} would be given to new pods, although it is held: {reason}"
 
 
+async def _volume_groups(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
+    for volume in await client.list(PersistentVolume):
+        if group := volume.metadata.annotations.get(VOLUME_GID):
+            yield f"{label('pv', volume)} would no longer give its pods the group {group}"
+
+
 async def _exited_services(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]:
     async for page in pages(client, "replicasets.apps"):
         for replica_set in map(KubeObject.from_dict, page):
@@ -124,6 +131,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     "probe-variables": (partial(_pods, podfields.probe_variables), "write the values into the probes' commands"),
     "nested-mounts": (partial(_pods, podfields.nested_mounts), "combine the volumes in one projected volume"),
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
+    "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
     **{
         feature.check: (
@@ -141,6 +149,7 @@ SINCE: Final = {
     "probe-variables": "0.7.0",
     "nested-mounts": "0.7.0",
     "held-claims": "0.7.0",
+    "volume-groups": "0.7.0",
     "exited-services": "0.7.0",
 }
 

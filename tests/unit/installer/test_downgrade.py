@@ -177,3 +177,10 @@ async def test_an_exited_compose_service_stops_a_rollback():
     replica_set = workload("Deployment", {}) | {"kind": "ReplicaSet"}
     replica_set["metadata"]["annotations"] = {exits.EXITED: '{"web-abcde": 0}'}
     assert list(await errors_of_rollback(replica_set)) == ["exited-services"]
+
+
+async def test_a_volume_that_gives_its_pods_a_group_stops_a_rollback():
+    metadata = {"name": "data", "annotations": {"pv.beta.kubernetes.io/gid": "2000"}}
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/srv/data"}}
+    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+    assert list(await errors_of_rollback(volume)) == ["volume-groups"]
