@@ -6,13 +6,12 @@ Nothing slow is imported at the top, so Ctrl-C exits without a traceback even wh
 
 from __future__ import annotations
 
-import atexit
 import gc
 import os
 import signal
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 
 def main() -> None:
@@ -22,12 +21,9 @@ def main() -> None:
             setattr(sys, name, stream := open(os.devnull, mode))  # noqa: PTH123, SIM115
             os.set_inheritable(stream.fileno(), True)
     with _loading():
-        from steersman_cli.framework.deferral import defer_imports  # noqa: PLC0415 - see above
+        from steersman_cli.framework.process import run_process  # noqa: PLC0415 - see above
 
-        defer_imports()
-        from steersman_cli.framework.process import run_process  # noqa: PLC0415
-
-    _exit(run_process(_run))
+    sys.exit(run_process(_run))
 
 
 def _run(words: list[str], name: str) -> int:
@@ -52,19 +48,6 @@ def _loading() -> Iterator[None]:
     gc.freeze()
     gc.enable()
     signal.signal(signal.SIGINT, interrupt)
-
-
-def _exit(code: int) -> None:
-    """Exit as `sys.exit` does, but without freeing every module's objects, which takes 5% of a short command's time."""
-    import threading  # noqa: PLC0415 - click has loaded it
-
-    if any(not thread.daemon for thread in threading.enumerate() if thread is not threading.current_thread()):
-        sys.exit(code)  # waits for them
-    atexit._run_exitfuncs()  # noqa: SLF001 - there is no public function for this
-    for stream in (sys.stdout, sys.stderr):
-        with suppress(OSError):
-            stream.flush()
-    os._exit(code)
 
 
 if __name__ == "__main__":

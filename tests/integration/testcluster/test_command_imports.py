@@ -70,11 +70,11 @@ def test_completion_of_commands_and_flags_imports_no_command(typed: str, tmp_pat
     check_counts(modules, own_limit=18, total_limit=125)
 
 
-@pytest.mark.parametrize(("line", "own_limit"), [("get pods", 73), ("describe pod web", 86), ("logs web", 68)])
+@pytest.mark.parametrize(("line", "own_limit"), [("get pods", 74), ("describe pod web", 88), ("logs web", 74)])
 def test_reading_commands_import_only_the_reading_part_of_the_client(
     line: str, own_limit: int, kubeconfig: Path, tmp_path: Path
 ) -> None:
     modules = imports_of(f"--kubeconfig {kubeconfig} {line}", tmp_path)
 
-    assert not modules & {"steersman.client", "steersman.types.apps", "google.protobuf.text_format", "shutil"}
-    check_counts(modules, own_limit=own_limit, total_limit=own_limit + 250)
+    assert not modules & {"steersman.client", "steersman.types.apps"}
+    check_counts(modules, own_limit=own_limit, total_limit=own_limit + 265)

@@ -5,8 +5,6 @@ import sys
 
 import pytest
 
-from steersman_cli.framework.deferral import SELDOM_USED
-
 WITH_COMMAND = """
 import atexit, sys, threading
 from steersman_cli import __main__, outline
@@ -38,30 +36,12 @@ def test_the_process_finishes_its_work_before_it_exits(statement: str, monkeypat
     assert output_of(WITH_COMMAND.format(statement)) == "done\n"
 
 
-def test_deferred_modules_work_with_every_form_of_import() -> None:
-    program = """
-from steersman_cli.framework.deferral import defer_imports
-defer_imports()
-import shutil
-from textwrap import dedent
-from ipaddress import *
-from steersman import selectors
-print(shutil.which("no such program"), dedent(" a"), ip_address("::1").is_loopback, selectors.parse("a=b"))
-"""
-    assert output_of(program) == "None a True a=b\n"
+def test_a_command_gets_the_real_standard_modules() -> None:
+    assert output_of(WITH_COMMAND.format("import shutil; print(type(shutil).__name__)")) == "module\n"
 
 
-@pytest.mark.parametrize("name", SELDOM_USED)
-def test_only_existing_modules_are_deferred_and_no_packages(name: str) -> None:
-    assert not hasattr(__import__(name, fromlist=["_"]), "__path__")
-
-
-def test_an_assignment_reaches_the_deferred_module() -> None:
-    program = """
-from steersman_cli.framework.deferral import defer_imports
-defer_imports()
-import tempfile
-tempfile.tempdir = "/elsewhere"
-print(tempfile.gettempdir())
-"""
-    assert output_of(program) == "/elsewhere\n"
+def test_finalizers_run_at_exit() -> None:
+    statement = (
+        "global kept; kept = type('Kept', (), {'__del__': lambda self, out=__import__('os').write: out(1, b'done')})()"
+    )
+    assert output_of(WITH_COMMAND.format(statement)) == "done"
