@@ -6,7 +6,7 @@ import asyncio
 import copy
 import hashlib
 from contextlib import suppress
-from pathlib import Path
+from dataclasses import dataclass
 from typing import Final
 
 import click
@@ -64,60 +64,127 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
       steer undo 812 --dry-run
     """
     session = with_time_to_simulate(session)
-    marker = _marker(session, what)
+    request = _Request(session, what, partial)
+    confirmation = CONFIRM_ALL if yes else ""
+    if dry_run:
+        return _preview(request, confirmation, output)
+    return _perform(request, confirmation, output)
 
-    def request(confirm: str, revision: int = 0) -> Undoing:
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """What the command line asks to undo."""
+
+    session: Session
+    what: tuple[str, ...]
+    partial: bool
+
+    def send(self, confirmation: str, marker: _Marker | None, revision: int = 0) -> Undoing:
+        """Undo the change, or only simulate that if there is no `marker`. A `revision` takes the place of `what`."""
+
         async def work(client: AsyncClient) -> Undoing:
-            change = pb.ChangeName(revision=revision) if revision else await change_named(session, client, what)
-            safe_to_repeat = dry_run or what[0].isdecimal()
-            started_at = 0 if safe_to_repeat else _started_at(marker, (await client.moment()).revision)
+            change = (
+                pb.ChangeName(revision=revision) if revision else await change_named(self.session, client, self.what)
+            )
+            started_at = 0
+            if marker and not self.what[0].isdecimal():  # a revision names the same change when it is repeated
+                started_at = marker.started_at((await client.moment()).revision)
             return await client.undo(
                 change,
-                dry_run=dry_run,
-                timeout=session.timeout,
-                confirm=confirm,
-                partial=partial,
+                dry_run=marker is None,
+                timeout=self.session.timeout,
+                confirm=confirmation,
+                partial=self.partial,
                 started_at=started_at,
             )
 
         try:
-            return session.run(work)
+            return self.session.run(work)
         except ApiError as error:
-            if error.reason in ("NotFound", "Forbidden", "BadRequest"):  # nothing was written
-                _remove(marker)
+            if marker and error.reason in ("NotFound", "Forbidden", "BadRequest"):  # nothing was written
+                marker.remove()
             raise
 
-    result = request(CONFIRM_ALL if yes else "")
-    while result.confirmation and not dry_run:
-        _remove(marker)
-        for step in result.steps:
-            click.echo(printable(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}"), err=True)
-            print_warnings(step.warnings)
-        _print_losses(result, "would delete")
-        if not (has_terminal() and ask("Undo the change?")):
-            break
-        result = request(result.confirmation, result.revision)
-    if result.done and not dry_run:
-        session.run(lambda client: _wait_for_data(client, result))
+
+class _Marker:
+    """A file by which a repeated command recognizes an interrupted undo.
+
+    It exists from the start of the command until its result has been printed. Without it, repeating the command after
+    a lost reply would undo the undo.
+    """
+
+    def __init__(self, session: Session, what: tuple[str, ...]) -> None:
+        cluster = configuration.load(session.config, session.cluster)
+        command = repr((cluster.name, cluster.members, session.namespace, what))
+        digest = hashlib.sha256(command.encode()).hexdigest()[:16]
+        self._path = configuration.default_path().with_name(f"undo-{digest}")
+
+    def started_at(self, current_revision: int) -> int:
+        """Return the cluster's revision before the command's first attempt. The first attempt records it."""
+        with suppress(OSError, ValueError):
+            return int(self._path.read_text())
+        with suppress(OSError):  # a read-only home directory must not prevent an undo
+            self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._path.write_text(str(current_revision))
+        return current_revision
+
+    def remove(self) -> None:
+        with suppress(OSError):
+            self._path.unlink()
+
+
+def _preview(request: _Request, confirmation: str, output: str) -> int:
+    """Print what the undo would do, and return the exit code."""
+    result = request.send(confirmation, marker=None)
     if output in DATA_FORMATS:
         print_data(output, result.to_dict())
-    elif dry_run:
-        _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not partial)
+    else:
+        _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not request.partial)
         _print_losses(result, "would delete")
-    elif not result.confirmation:
-        _print_steps(result, "", refused=_has_conflicts(result) and not result.undone_by)
-        if yes or result.forecast_error:
-            _print_losses(result, "deletes")
-        if result.done and result.undone_by:
-            click.echo(f"change {result.revision} was undone. To redo it, run: steer undo {result.undone_by}")
-        elif result.done:
-            click.echo("nothing to undo: the objects are as before, or their controller recreates them")
-    if not dry_run:
-        _remove(marker)
-    if result.done or (dry_run and not any(step.conflicts or step.error for step in result.steps)):
+    if result.done or not any(step.conflicts or step.error for step in result.steps):
         return 0
-    click.echo(f"error: change {result.revision} {_failure(result, dry_run=dry_run)}", err=True)
+    click.echo(f"error: change {result.revision} cannot be undone completely", err=True)
     return 1
+
+
+def _perform(request: _Request, confirmation: str, output: str) -> int:
+    """Undo the change, asking whenever the server wants a confirmation, and return the exit code."""
+    marker = _Marker(request.session, request.what)
+    result = request.send(confirmation, marker)
+    while result.confirmation:
+        marker.remove()  # nothing has been written yet
+        if not _user_accepts_losses(result):
+            break
+        result = request.send(result.confirmation, marker, result.revision)
+    if result.done:
+        request.session.run(lambda client: _wait_for_data(client, result))
+    if output in DATA_FORMATS:
+        print_data(output, result.to_dict())
+    elif not result.confirmation:
+        _print_outcome(result, was_asked=confirmation != CONFIRM_ALL)
+    marker.remove()
+    if result.done:
+        return 0
+    click.echo(f"error: change {result.revision} {_failure(result)}", err=True)
+    return 1
+
+
+def _user_accepts_losses(result: Undoing) -> bool:
+    for step in result.steps:
+        print_line(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}", err=True)
+        print_warnings(step.warnings)
+    _print_losses(result, "would delete")
+    return has_terminal() and ask("Undo the change?")
+
+
+def _print_outcome(result: Undoing, *, was_asked: bool) -> None:
+    _print_steps(result, "", refused=_has_conflicts(result) and not result.undone_by)
+    if not was_asked or result.forecast_error:
+        _print_losses(result, "deletes")
+    if result.done and result.undone_by:
+        click.echo(f"change {result.revision} was undone. To redo it, run: steer undo {result.undone_by}")
+    elif result.done:
+        click.echo("nothing to undo: the objects are as before, or their controller recreates them")
 
 
 async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
@@ -150,41 +217,11 @@ def with_time_to_simulate(session: Session) -> Session:
     return session
 
 
-def _remove(marker: Path) -> None:
-    with suppress(OSError):
-        marker.unlink()
-
-
-def _marker(session: Session, what: tuple[str, ...]) -> Path:
-    """Return the path of the marker file, by which a repeated command recognizes an interrupted undo.
-
-    The file exists from the start of the command until its result has been printed.
-    """
-    cluster = configuration.load(session.config, session.cluster)
-    command = repr((cluster.name, cluster.members, session.namespace, what))
-    return configuration.default_path().with_name(f"undo-{hashlib.sha256(command.encode()).hexdigest()[:16]}")
-
-
-def _started_at(marker: Path, revision: int) -> int:
-    """Return the cluster's revision before this command's first attempt, and record it in the marker file.
-
-    Without that revision, repeating the command after a lost reply would redo the change.
-    """
-    with suppress(OSError, ValueError):
-        return int(marker.read_text())
-    with suppress(OSError):  # a read-only home directory must not prevent an undo
-        marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        marker.write_text(str(revision))
-    return revision
-
-
 def _has_conflicts(result: Undoing) -> bool:
     return any(step.conflicts for step in result.steps)
 
 
-def _failure(result: Undoing, *, dry_run: bool) -> str:
-    if dry_run:
-        return "cannot be undone completely"
+def _failure(result: Undoing) -> str:
     if result.confirmation:
         return f"was not undone. To confirm it, run: steer undo {result.revision} --yes"
     if result.undone_by:
