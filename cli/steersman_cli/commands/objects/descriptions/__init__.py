@@ -1,12 +1,12 @@
 """The output of `steer describe`: an object with its related objects and events.
 
-The layout follows `kubectl describe`. Common kinds have their own layout. All others are shown field by field.
+The layout follows `kubectl describe`. The kinds that kubectl knows have their own layout. All others are shown field by field.
 """
 
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any, Final
+from typing import Final
 
 from steersman import selectors
 from steersman._client.reads import Reads
@@ -16,7 +16,7 @@ from steersman.errors import ApiError
 from steersman_cli.commands.objects.descriptions.autoscalers import describe_autoscaler
 from steersman_cli.commands.objects.descriptions.claims import describe_claim
 from steersman_cli.commands.objects.descriptions.nodes import describe_node
-from steersman_cli.commands.objects.descriptions.page import Page, age_of, header, label_lines, pairs
+from steersman_cli.commands.objects.descriptions.page import Page, age_of, generic_lines, header, label_lines
 from steersman_cli.commands.objects.descriptions.pods import describe_pod
 from steersman_cli.commands.objects.descriptions.workloads import (
     describe_daemon_set,
@@ -26,47 +26,27 @@ from steersman_cli.commands.objects.descriptions.workloads import (
 )
 from steersman_cli.formats import fullness
 from steersman_cli.framework.output import aligned
-from steersman_common.network.ipfamilies import host_port
 
+# A custom kind may have the name of a built-in one, such as Knative's Service.
+BUILT_IN_GROUPS: Final = (
+    "",
+    "apps",
+    "autoscaling",
+    "batch",
+    "certificates.k8s.io",
+    "discovery.k8s.io",
+    "networking.k8s.io",
+    "policy",
+    "rbac.authorization.k8s.io",
+    "scheduling.k8s.io",
+    "storage.k8s.io",
+)
 WORKLOADS: Final = {  # the kinds that own their pods directly
     "DaemonSet": describe_daemon_set,
     "ReplicaSet": describe_replica_set,
     "ReplicationController": describe_replica_set,
     "StatefulSet": describe_stateful_set,
 }
-
-
-def _service(page: Page, document: Document, slices: list[Document]) -> None:
-    spec = document["spec"]
-    header(page, document)
-    label_lines(page, document)
-    page.put("Selector", ",".join(pairs(spec.get("selector"))))
-    page.put("Type", spec.get("type", "ClusterIP"))
-    page.put("IP Family Policy", spec.get("ipFamilyPolicy", "<none>"))
-    page.put("IP Families", ",".join(spec.get("ipFamilies", [])) or "<none>")
-    page.put("IP", spec.get("clusterIP", ""))
-    page.put("IPs", ",".join(spec.get("clusterIPs", [])) or "<none>")
-    if spec.get("externalName"):
-        page.put("External Name", spec["externalName"])
-    for port in spec.get("ports", ()):
-        protocol = port.get("protocol", "TCP")
-        page.put("Port", f"{port.get('name', '<unset>')}  {port['port']}/{protocol}")
-        page.put("TargetPort", f"{port.get('targetPort', port['port'])}/{protocol}")
-        if port.get("nodePort"):
-            page.put("NodePort", f"{port.get('name', '<unset>')}  {port['nodePort']}/{protocol}")
-        addresses = [
-            host_port(address, slice_port.get("port", ""))
-            for entry in slices
-            for slice_port in entry.get("ports") or ()
-            if slice_port.get("name", "") == port.get("name", "")
-            for endpoint in entry.get("endpoints") or ()
-            if endpoint.get("conditions", {}).get("ready") is not False
-            for address in endpoint["addresses"]
-        ]
-        more = f" + {len(addresses) - 3} more..." if len(addresses) > 3 else ""
-        page.put("Endpoints", ",".join(addresses[:3]) + more)
-    page.put("Session Affinity", spec.get("sessionAffinity", "None"))
-    page.put("Internal Traffic Policy", spec.get("internalTrafficPolicy", "Cluster"))
 
 
 def _config_map(page: Page, document: Document) -> None:
@@ -78,7 +58,7 @@ def _config_map(page: Page, document: Document) -> None:
         page.text(f"{key}:\n----\n{value}\n")
     page.text("BinaryData\n====")
     for key, value in sorted((document.get("binaryData") or {}).items()):
-        page.text(f"{key}: {len(value) * 3 // 4} bytes")
+        page.text(f"{key}: {len(value) * 3 // 4 - value[-2:].count('=')} bytes")
     page.text("")
 
 
@@ -90,31 +70,6 @@ def _secret(page: Page, document: Document) -> None:
     page.text("\nData\n====")
     for key, value in sorted((document.get("data") or {}).items()):
         page.put(key, f"{len(value) * 3 // 4 - value[-2:].count('=')} bytes")
-
-
-def _generic_object(page: Page, document: Document) -> None:
-    header(page, document)
-    label_lines(page, document)
-    page.put("API Version", document["apiVersion"])
-    page.put("Kind", document["kind"])
-    hidden = {"apiVersion", "kind", "metadata"}
-    _tree(page, {key: value for key, value in document.items() if key not in hidden}, 0)
-
-
-def _tree(page: Page, value: Any, level: int) -> None:
-    for key, inner in value.items():
-        title = key[0].upper() + key[1:]
-        if isinstance(inner, dict) and inner:
-            page.text(f"{title}:", level=level)
-            _tree(page, inner, level + 1)
-        elif isinstance(inner, list) and any(isinstance(item, dict) for item in inner):
-            page.text(f"{title}:", level=level)
-            for item in inner:
-                _tree(page, item, level + 1)
-        elif isinstance(inner, list):
-            page.put(title, [str(item) for item in inner] or ["<none>"], level=level)
-        else:
-            page.put(title, "<none>" if inner in ("", None, {}) else str(inner).split("\n"), level=level)
 
 
 def _event_order(event: Document) -> tuple[str, int]:
@@ -149,13 +104,15 @@ async def _events(client: Reads, page: Page, document: Document, now: dt.datetim
         page.text(line, level=1)
 
 
-async def description(client: Reads, document: Document) -> str:
+async def description(client: Reads, document: Document, *, show_events: bool = True) -> str:
     """Describe one object. Raises ApiError if its related objects cannot be read."""
     now = SystemClock().now()
     page = Page()
     meta = document["metadata"]
     namespace = meta.get("namespace", "")
     match document["kind"]:
+        case _ if document["apiVersion"].rpartition("/")[0] not in BUILT_IN_GROUPS:
+            generic_lines(page, document)
         case "Pod":
             describe_pod(page, document, now)
         case "Node":
@@ -167,11 +124,6 @@ async def description(client: Reads, document: Document) -> str:
         case kind if kind in WORKLOADS:
             pods = await client.list("v1/Pod", namespace, labels=_selector_query(document))
             WORKLOADS[kind](page, document, [pod for pod in pods.items if _is_owned_by(pod, meta["uid"])])
-        case "Service":
-            slices = await client.list(
-                "discovery.k8s.io/v1/EndpointSlice", namespace, labels=f"kubernetes.io/service-name={meta['name']}"
-            )
-            _service(page, document, list(slices.items))
         case "HorizontalPodAutoscaler" if "metrics" in document["spec"]:
             describe_autoscaler(page, document)
         case "PersistentVolumeClaim":
@@ -185,8 +137,11 @@ async def description(client: Reads, document: Document) -> str:
             _secret(page, document)
             return page.render()
         case _:
-            _generic_object(page, document)
-    await _events(client, page, document, now)
+            from steersman_cli.commands.objects.descriptions.otherkinds import describe_other_kind  # noqa: PLC0415
+
+            await describe_other_kind(client, page, document)
+    if show_events:
+        await _events(client, page, document, now)
     return page.render()
 
 

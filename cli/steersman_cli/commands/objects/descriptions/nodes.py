@@ -7,7 +7,14 @@ import datetime as dt
 from steersman import quantity
 from steersman.document import Document
 from steersman.types.core import Pod
-from steersman_cli.commands.objects.descriptions.page import Page, age_of, condition_lines, label_lines, long_time
+from steersman_cli.commands.objects.descriptions.page import (
+    Page,
+    age_of,
+    condition_lines,
+    label_lines,
+    long_time,
+    title_of,
+)
 from steersman_cli.framework.output import aligned
 from steersman_common.pods.resources import as_integers, reserved_requests, total_limits
 
@@ -40,7 +47,7 @@ def describe_node(page: Page, document: Document, pods: list[Document], now: dt.
     page.text("System Info:")
     for name, value in status.get("nodeInfo", {}).items():
         if value and isinstance(value, str):
-            page.put(name[0].upper() + name[1:], value, level=1)
+            page.put("OS Image" if name == "osImage" else title_of(name), value, level=1)
     page.put("PodCIDR", spec.get("podCIDR", ""))
     if spec.get("podCIDRs"):
         page.put("PodCIDRs", ",".join(spec["podCIDRs"]))

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Iterable
-from typing import Any
+import re
+from collections.abc import Callable, Iterable
+from typing import Any, Final
 
 from steersman.clock import parse_time
 from steersman.document import Document
@@ -14,6 +15,9 @@ from steersman_common.text.durations import human_duration
 from steersman_common.text.terminal import printable
 
 Lines = list[str]
+Describer = Callable[["Page", Document], None]
+_WORD_START: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
+_ACRONYMS: Final = ("API", "URL", "UID", "GUID")
 
 
 def age_of(timestamp: str | None, now: dt.datetime) -> str:
@@ -35,8 +39,17 @@ class Page:
         self.rows: list[tuple[int, str, Lines]] = []
 
     def put(self, name: str, value: Any = "", *, level: int = 0) -> None:
-        lines = value if isinstance(value, list) else [str(value)]
-        self.rows.append((level, f"{name}:", lines))
+        lines = value if isinstance(value, list) else [value]
+        self.rows.append((level, f"{name}:", [part for line in lines for part in str(line).rstrip("\n").split("\n")]))
+
+    def optional(self, name: str, value: Any, *, level: int = 0) -> None:
+        """Add a value unless it is unset or empty."""
+        if value not in (None, "", []):
+            self.put(name, value if isinstance(value, list) else go_value(value), level=level)
+
+    def table(self, titles: Lines, rows: list[Lines], *, level: int = 1) -> None:
+        for line in aligned([titles, ["-" * len(title) for title in titles], *rows], 2):
+            self.text(line, level=level)
 
     def text(self, line: str, *, level: int = 0) -> None:
         self.rows.append((level, line, []))
@@ -73,6 +86,11 @@ def label_lines(page: Page, document: Document, *, level: int = 0) -> None:
     page.put("Annotations", pairs(annotations, ": "), level=level)
 
 
+def heading(page: Page, document: Document) -> None:
+    header(page, document)
+    label_lines(page, document)
+
+
 def controlled_by(page: Page, document: Document) -> None:
     for owner in document["metadata"].get("ownerReferences", ()):
         if owner.get("controller"):
@@ -85,12 +103,8 @@ def condition_lines(page: Page, document: Document, columns: Iterable[str] = ("t
         return
     names = list(columns)
     titles = [name[0].upper() + name[1:] for name in names]
-    rows = [titles, ["-" * len(title) for title in titles]]
-    for condition in conditions:
-        rows.append([str(condition.get(name) or "") for name in names])
     page.text("Conditions:")
-    for line in aligned(rows, 2):
-        page.text(line, level=1)
+    page.table(titles, [[str(condition.get(name) or "") for name in names] for condition in conditions])
 
 
 def selector_text(selector: Document | None) -> str:
@@ -98,6 +112,55 @@ def selector_text(selector: Document | None) -> str:
         return "<none>"
     terms = [f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items())]
     for expression in selector.get("matchExpressions", ()):
-        values = f" ({','.join(expression.get('values', []))})" if expression.get("values") else ""
-        terms.append(f"{expression['key']} {expression['operator'].lower()}{values}")
-    return ",".join(terms)
+        key = expression["key"]
+        match expression["operator"]:
+            case "Exists":
+                terms.append(key)
+            case "DoesNotExist":
+                terms.append(f"!{key}")
+            case operator:
+                terms.append(f"{key} {operator.lower()} ({','.join(expression.get('values', []))})")
+    return ",".join(terms) or "<none>"
+
+
+def go_value(value: Any) -> str:
+    """Format a scalar or a list as Go does."""
+    if isinstance(value, list):
+        return f"[{' '.join(map(go_value, value))}]"
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def title_of(field: str) -> str:
+    """Turn a field's name into words. Keys such as `app.kubernetes.io/name` stay as they are.
+
+    >>> title_of("apiVersion"), title_of("podCIDR"), title_of("example.com/a")
+    ('API Version', 'Pod CIDR', 'example.com/a')
+    """
+    if not field.replace("-", "").isalnum():
+        return field
+    words = _WORD_START.split(field)
+    return " ".join(word.upper() if word.upper() in _ACRONYMS else word[0].upper() + word[1:] for word in words)
+
+
+def generic_lines(page: Page, document: Document) -> None:
+    """Show an object field by field."""
+    heading(page, document)
+    shown = ("name", "namespace", "labels", "annotations", "managedFields")
+    metadata = {key: value for key, value in document["metadata"].items() if key not in shown}
+    field_lines(page, dict(sorted((document | {"metadata": metadata}).items())), 0)
+
+
+def field_lines(page: Page, fields: Document, level: int) -> None:
+    for key, value in fields.items():
+        title = title_of(key)
+        if value in ("", None, {}, []):
+            page.put(title, "<none>", level=level)
+        elif isinstance(value, dict | list):
+            page.text(f"{title}:", level=level)
+            for item in value if isinstance(value, list) else [value]:
+                if isinstance(item, dict):
+                    field_lines(page, item, level + 1)
+                else:
+                    page.text(go_value(item), level=level + 1)
+        else:
+            page.put(title, go_value(value), level=level)

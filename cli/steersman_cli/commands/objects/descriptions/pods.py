@@ -10,10 +10,13 @@ from steersman_cli.commands.objects.descriptions.page import (
     age_of,
     condition_lines,
     controlled_by,
+    field_lines,
+    go_value,
     header,
     label_lines,
     long_time,
     pairs,
+    selector_text,
 )
 
 
@@ -45,7 +48,7 @@ def _probe(probe: Document) -> str:
         address = f"{action.get('host', '')}:{action['port']}{action.get('path', '/')}"
         handler = f"http-get {action.get('scheme', 'HTTP').lower()}://{address}"
     elif action := probe.get("exec"):
-        handler = f"exec {action.get('command', [])}"
+        handler = f"exec {go_value(action.get('command', []))}"
     elif action := probe.get("tcpSocket"):
         handler = f"tcp-socket {action.get('host', '')}:{action['port']}"
     else:
@@ -150,6 +153,10 @@ _VOLUMES = {
     "hostPath": ("HostPath", "bare host directory volume"),
     "projected": ("Projected", "a volume that contains injected data from multiple sources"),
     "downwardAPI": ("DownwardAPI", "a volume populated by information about the pod"),
+    "csi": ("CSI", "a Container Storage Interface (CSI) volume source"),
+    "ephemeral": ("EphemeralVolume", "an inline specification for a volume that gets created and deleted with the pod"),
+    "local": ("LocalVolume", "a persistent volume backed by local storage on a node"),
+    "nfs": ("NFS", "an NFS mount that lasts the lifetime of a pod"),
     "persistentVolumeClaim": ("PersistentVolumeClaim", "a reference to a PersistentVolumeClaim in the same namespace"),
 }
 
@@ -162,19 +169,26 @@ def _volumes(page: Page, volumes: list[Document], level: int) -> None:
     for volume in volumes:
         page.text(f"{volume['name']}:", level=level + 1)
         for key, source in volume.items():
-            if key == "name":
-                continue
-            kind, meaning = _VOLUMES.get(key, (key, "a volume"))
-            page.put("Type", f"{kind} ({meaning})", level=level + 2)
-            for name, value in sorted((source or {}).items()):
-                if isinstance(value, str | int | bool):
-                    page.put(name[0].upper() + name[1:], value, level=level + 2)
+            if key != "name":
+                volume_source_lines(page, key, source or {}, level=level + 2)
+
+
+def volume_source_lines(page: Page, key: str, source: Document, *, level: int) -> None:
+    kind, meaning = _VOLUMES.get(key, (key, "a volume"))
+    page.put("Type", f"{kind} ({meaning})", level=level)
+    for name, value in sorted(source.items()):
+        if isinstance(value, dict | list):
+            field_lines(page, {name: value}, level)
+        else:
+            page.put("HostPathType" if name == "type" else name[0].upper() + name[1:], go_value(value), level=level)
 
 
 def describe_pod(page: Page, document: Document, now: dt.datetime) -> None:
     spec, status = document["spec"], document.get("status", {})
     header(page, document)
     page.put("Priority", spec.get("priority", 0))
+    page.optional("Priority Class Name", spec.get("priorityClassName"))
+    page.optional("Runtime Class Name", spec.get("runtimeClassName"))
     page.put("Service Account", spec.get("serviceAccountName", ""))
     node = spec.get("nodeName")
     page.put("Node", f"{node}/{status.get('hostIP', '')}" if node else "<none>")
@@ -192,13 +206,31 @@ def describe_pod(page: Page, document: Document, now: dt.datetime) -> None:
     page.put("IP", status.get("podIP", ""))
     page.put("IPs", [f"IP:  {entry['ip']}" for entry in status.get("podIPs", ())] or ["<none>"])
     controlled_by(page, document)
+    page.optional("NominatedNodeName", status.get("nominatedNodeName"))
     _containers(page, "Init Containers", spec.get("initContainers", []), status.get("initContainerStatuses", []), 0)
     _containers(page, "Containers", spec.get("containers", []), status.get("containerStatuses", []), 0)
+    _containers(
+        page,
+        "Ephemeral Containers",
+        spec.get("ephemeralContainers", []),
+        status.get("ephemeralContainerStatuses", []),
+        0,
+    )
     condition_lines(page, document, ("type", "status"))
     _volumes(page, spec.get("volumes", []), 0)
     page.put("QoS Class", status.get("qosClass", ""))
-    page.put("Node-Selectors", pairs(spec.get("nodeSelector")))
-    page.put("Tolerations", [toleration_text(t) for t in spec.get("tolerations", ())] or ["<none>"])
+    _placement_lines(page, spec, 0)
+
+
+def _placement_lines(page: Page, spec: Document, level: int) -> None:
+    page.put("Node-Selectors", pairs(spec.get("nodeSelector")), level=level)
+    page.put("Tolerations", [toleration_text(each) for each in spec.get("tolerations", ())] or ["<none>"], level=level)
+    constraints = [
+        f"{each['topologyKey']}:{each['whenUnsatisfiable']} when max skew {each['maxSkew']} is exceeded "
+        f"for selector {selector_text(each.get('labelSelector'))}"
+        for each in spec.get("topologySpreadConstraints", ())
+    ]
+    page.optional("Topology Spread Constraints", constraints, level=level)
 
 
 def toleration_text(toleration: Document) -> str:
@@ -219,6 +251,9 @@ def template_lines(page: Page, template: Document) -> None:
     page.put("Labels", pairs(template.get("metadata", {}).get("labels")), level=1)
     if annotations := template.get("metadata", {}).get("annotations"):
         page.put("Annotations", pairs(annotations, ": "), level=1)
+    page.optional("Service Account", template["spec"].get("serviceAccountName"), level=1)
     _containers(page, "Init Containers", template["spec"].get("initContainers", []), [], 1)
     _containers(page, "Containers", template["spec"].get("containers", []), [], 1)
     _volumes(page, template["spec"].get("volumes", []), 1)
+    page.optional("Priority Class Name", template["spec"].get("priorityClassName"), level=1)
+    _placement_lines(page, template["spec"], 1)

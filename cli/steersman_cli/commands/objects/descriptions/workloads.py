@@ -15,7 +15,7 @@ from steersman_cli.commands.objects.descriptions.page import (
     pairs,
     selector_text,
 )
-from steersman_cli.commands.objects.descriptions.pods import template_lines, toleration_text
+from steersman_cli.commands.objects.descriptions.pods import template_lines
 
 
 def template_text(template: Document, annotations: dict[str, str]) -> str:
@@ -24,10 +24,6 @@ def template_text(template: Document, annotations: dict[str, str]) -> str:
     metadata = template.get("metadata") or {}
     merged = {**(metadata.get("annotations") or {}), **annotations}
     template_lines(page, {**template, "metadata": {**metadata, "annotations": merged}})
-    page.put("Node-Selectors", pairs(template["spec"].get("nodeSelector")), level=1)
-    page.put(
-        "Tolerations", [toleration_text(t) for t in template["spec"].get("tolerations", ())] or ["<none>"], level=1
-    )
     return page.render()
 
 
