@@ -12,18 +12,22 @@ steer -n: {takes: text}
 steer annotate: {does: command}
 steer annotate --all: {takes: nothing}
 steer annotate --all-namespaces: {takes: nothing}
+steer annotate --allow-missing-template-keys: {takes: nothing, default: true}
 steer annotate --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer annotate --field-manager: {takes: text, default: steer-annotation}
 steer annotate --field-selector: {takes: text}
 steer annotate --filename: {takes: text, repeatable: true}
 steer annotate --kustomize: {takes: text}
 steer annotate --list: {takes: nothing}
+steer annotate --local: {takes: nothing}
+steer annotate --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer annotate --output: {takes: form}
 steer annotate --overwrite: {takes: nothing}
 steer annotate --recursive: {takes: nothing}
 steer annotate --resource-version: {takes: text}
 steer annotate --selector: {takes: text}
 steer annotate --show-managed-fields: {takes: nothing}
+steer annotate --template: {takes: text}
 steer annotate -A: {takes: nothing}
 steer annotate -R: {takes: nothing}
 steer annotate -f: {takes: text, repeatable: true}
@@ -33,6 +37,7 @@ steer annotate -o: {takes: form}
 steer annotate <1>: {takes: text, values: -1}
 steer api-resources: {does: command}
 steer api-resources --api-group: {takes: text}
+steer api-resources --cached: {takes: nothing}
 steer api-resources --categories: {takes: text, repeatable: true}
 steer api-resources --namespaced: {takes: boolean}
 steer api-resources --no-headers: {takes: nothing}
@@ -42,48 +47,85 @@ steer api-resources --verbs: {takes: text, repeatable: true}
 steer api-resources -o: {takes: choice, choices: [json, yaml, name, wide]}
 steer api-versions: {does: command}
 steer apply: {does: group}
+steer apply --allow-missing-template-keys: {takes: nothing, default: true}
+steer apply --cascade: {takes: text, default: background}
 steer apply --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer apply --field-manager: {takes: text, default: steer}
 steer apply --filename: {takes: text, repeatable: true}
+steer apply --force: {takes: nothing}
 steer apply --force-conflicts: {takes: nothing}
+steer apply --grace-period: {takes: duration}
 steer apply --kustomize: {takes: text}
+steer apply --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer apply --no-overwrite: {takes: nothing, default: true}
+steer apply --openapi-patch: {takes: nothing}
 steer apply --output: {takes: form}
+steer apply --overwrite: {takes: nothing, default: true}
 steer apply --recursive: {takes: nothing}
 steer apply --selector: {takes: text}
 steer apply --server-side: {takes: nothing}
 steer apply --show-managed-fields: {takes: nothing}
+steer apply --subresource: {takes: choice, choices: [status, scale]}
+steer apply --template: {takes: text}
+steer apply --timeout: {takes: duration}
 steer apply --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer apply --wait: {takes: nothing}
 steer apply -R: {takes: nothing}
 steer apply -f: {takes: text, repeatable: true}
 steer apply -k: {takes: text}
 steer apply -l: {takes: text}
 steer apply -o: {takes: form}
 steer apply edit-last-applied: {does: command}
+steer apply edit-last-applied --allow-missing-template-keys: {takes: nothing, default: true}
 steer apply edit-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer apply edit-last-applied --field-manager: {takes: text, default: steer-apply}
+steer apply edit-last-applied --filename: {takes: text, repeatable: true}
+steer apply edit-last-applied --kustomize: {takes: text}
+steer apply edit-last-applied --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer apply edit-last-applied --no-windows-line-endings: {takes: nothing}
 steer apply edit-last-applied --output: {takes: form}
+steer apply edit-last-applied --recursive: {takes: nothing}
 steer apply edit-last-applied --show-managed-fields: {takes: nothing}
+steer apply edit-last-applied --template: {takes: text}
+steer apply edit-last-applied --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer apply edit-last-applied --windows-line-endings: {takes: nothing}
+steer apply edit-last-applied -R: {takes: nothing}
+steer apply edit-last-applied -f: {takes: text, repeatable: true}
+steer apply edit-last-applied -k: {takes: text}
 steer apply edit-last-applied -o: {takes: form}
-steer apply edit-last-applied <1>: {takes: text, values: -1, required: true}
+steer apply edit-last-applied <1>: {takes: text, values: -1}
 steer apply set-last-applied: {does: command}
+steer apply set-last-applied --allow-missing-template-keys: {takes: nothing, default: true}
 steer apply set-last-applied --create-annotation: {takes: nothing}
 steer apply set-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer apply set-last-applied --field-manager: {takes: text, default: steer-apply}
 steer apply set-last-applied --filename: {takes: text, repeatable: true}
 steer apply set-last-applied --kustomize: {takes: text}
+steer apply set-last-applied --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer apply set-last-applied --output: {takes: form}
 steer apply set-last-applied --recursive: {takes: nothing}
 steer apply set-last-applied --show-managed-fields: {takes: nothing}
+steer apply set-last-applied --template: {takes: text}
 steer apply set-last-applied -R: {takes: nothing}
 steer apply set-last-applied -f: {takes: text, repeatable: true}
 steer apply set-last-applied -k: {takes: text}
 steer apply set-last-applied -o: {takes: form}
 steer apply view-last-applied: {does: command}
+steer apply view-last-applied --all: {takes: nothing}
+steer apply view-last-applied --filename: {takes: text, repeatable: true}
+steer apply view-last-applied --kustomize: {takes: text}
 steer apply view-last-applied --output: {takes: choice, choices: [json, yaml], default: yaml}
+steer apply view-last-applied --recursive: {takes: nothing}
+steer apply view-last-applied --selector: {takes: text}
+steer apply view-last-applied -R: {takes: nothing}
+steer apply view-last-applied -f: {takes: text, repeatable: true}
+steer apply view-last-applied -k: {takes: text}
+steer apply view-last-applied -l: {takes: text}
 steer apply view-last-applied -o: {takes: choice, choices: [json, yaml], default: yaml}
-steer apply view-last-applied <1>: {takes: text, values: -1, required: true}
+steer apply view-last-applied <1>: {takes: text, values: -1}
 steer attach: {does: command}
 steer attach --container: {takes: text}
+steer attach --pod-running-timeout: {takes: duration}
 steer attach --quiet: {takes: nothing}
 steer attach --stdin: {takes: nothing}
 steer attach --tty: {takes: nothing}
@@ -98,6 +140,7 @@ steer auth: {does: group}
 steer auth can-i: {does: command}
 steer auth can-i --all-namespaces: {takes: nothing}
 steer auth can-i --list: {takes: nothing}
+steer auth can-i --no-headers: {takes: nothing}
 steer auth can-i --quiet: {takes: nothing}
 steer auth can-i --subresource: {takes: text}
 steer auth can-i -A: {takes: nothing}
@@ -106,9 +149,14 @@ steer auth can-i <1>: {takes: text}
 steer auth can-i <2>: {takes: text}
 steer auth can-i <3>: {takes: text}
 steer auth whoami: {does: command}
+steer auth whoami --allow-missing-template-keys: {takes: nothing, default: true}
+steer auth whoami --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer auth whoami --output: {takes: form}
+steer auth whoami --show-managed-fields: {takes: nothing}
+steer auth whoami --template: {takes: text}
 steer auth whoami -o: {takes: form}
 steer autoscale: {does: command}
+steer autoscale --allow-missing-template-keys: {takes: nothing, default: true}
 steer autoscale --cpu: {takes: text}
 steer autoscale --cpu-percent: {takes: integer, default: -1}
 steer autoscale --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -119,10 +167,12 @@ steer autoscale --max: {takes: integer range, required: true}
 steer autoscale --memory: {takes: text}
 steer autoscale --min: {takes: integer, default: -1}
 steer autoscale --name: {takes: text}
+steer autoscale --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer autoscale --output: {takes: form}
 steer autoscale --recursive: {takes: nothing}
 steer autoscale --save-config: {takes: nothing}
 steer autoscale --show-managed-fields: {takes: nothing}
+steer autoscale --template: {takes: text}
 steer autoscale -R: {takes: nothing}
 steer autoscale -f: {takes: text, repeatable: true}
 steer autoscale -k: {takes: text}
@@ -201,9 +251,35 @@ steer backup verify -o: {takes: choice, choices: [text, json, yaml], default: te
 steer backup verify <1>: {takes: text, default: latest}
 steer certificate: {does: group}
 steer certificate approve: {does: command}
-steer certificate approve <1>: {takes: text, values: -1, required: true}
+steer certificate approve --allow-missing-template-keys: {takes: nothing, default: true}
+steer certificate approve --filename: {takes: text, repeatable: true}
+steer certificate approve --force: {takes: nothing}
+steer certificate approve --kustomize: {takes: text}
+steer certificate approve --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer certificate approve --output: {takes: form}
+steer certificate approve --recursive: {takes: nothing}
+steer certificate approve --show-managed-fields: {takes: nothing}
+steer certificate approve --template: {takes: text}
+steer certificate approve -R: {takes: nothing}
+steer certificate approve -f: {takes: text, repeatable: true}
+steer certificate approve -k: {takes: text}
+steer certificate approve -o: {takes: form}
+steer certificate approve <1>: {takes: text, values: -1}
 steer certificate deny: {does: command}
-steer certificate deny <1>: {takes: text, values: -1, required: true}
+steer certificate deny --allow-missing-template-keys: {takes: nothing, default: true}
+steer certificate deny --filename: {takes: text, repeatable: true}
+steer certificate deny --force: {takes: nothing}
+steer certificate deny --kustomize: {takes: text}
+steer certificate deny --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer certificate deny --output: {takes: form}
+steer certificate deny --recursive: {takes: nothing}
+steer certificate deny --show-managed-fields: {takes: nothing}
+steer certificate deny --template: {takes: text}
+steer certificate deny -R: {takes: nothing}
+steer certificate deny -f: {takes: text, repeatable: true}
+steer certificate deny -k: {takes: text}
+steer certificate deny -o: {takes: form}
+steer certificate deny <1>: {takes: text, values: -1}
 steer cluster: {does: group}
 steer cluster add: {does: command}
 steer cluster add --output: {takes: choice, choices: [text, json, yaml], default: text}
@@ -626,6 +702,7 @@ steer config use-context: {does: command}
 steer config use-context <1>: {takes: text, required: true}
 steer config view: {does: command}
 steer cordon: {does: command}
+steer cordon --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer cordon --selector: {takes: text}
 steer cordon -l: {takes: text}
 steer cordon <1>: {takes: text, values: -1}
@@ -636,265 +713,361 @@ steer cp -c: {takes: text}
 steer cp <1>: {takes: text, required: true}
 steer cp <2>: {takes: text, required: true}
 steer create: {does: group}
+steer create --allow-missing-template-keys: {takes: nothing, default: true}
 steer create --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create --edit: {takes: nothing}
 steer create --field-manager: {takes: text, default: steer-create}
 steer create --filename: {takes: text, repeatable: true}
 steer create --kustomize: {takes: text}
+steer create --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer create --no-windows-line-endings: {takes: nothing}
 steer create --output: {takes: form}
 steer create --recursive: {takes: nothing}
 steer create --save-config: {takes: nothing}
+steer create --selector: {takes: text}
 steer create --show-managed-fields: {takes: nothing}
+steer create --template: {takes: text}
 steer create --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer create --windows-line-endings: {takes: nothing}
 steer create -R: {takes: nothing}
 steer create -f: {takes: text, repeatable: true}
 steer create -k: {takes: text}
+steer create -l: {takes: text}
 steer create -o: {takes: form}
 steer create cj: {does: command}
+steer create cj --allow-missing-template-keys: {takes: nothing, default: true}
 steer create cj --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create cj --field-manager: {takes: text, default: steer-create}
 steer create cj --image: {takes: text, required: true}
+steer create cj --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create cj --output: {takes: form}
 steer create cj --restart: {takes: text, default: OnFailure}
 steer create cj --save-config: {takes: nothing}
 steer create cj --schedule: {takes: text, required: true}
 steer create cj --show-managed-fields: {takes: nothing}
+steer create cj --template: {takes: text}
+steer create cj --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create cj -o: {takes: form}
 steer create cj <1>: {takes: text, values: -1}
 steer create clusterrole: {does: command}
 steer create clusterrole --aggregation-rule: {takes: text}
+steer create clusterrole --allow-missing-template-keys: {takes: nothing, default: true}
 steer create clusterrole --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create clusterrole --field-manager: {takes: text, default: steer-create}
+steer create clusterrole --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create clusterrole --non-resource-url: {takes: text, repeatable: true}
 steer create clusterrole --output: {takes: form}
 steer create clusterrole --resource: {takes: text, repeatable: true}
 steer create clusterrole --resource-name: {takes: text, repeatable: true}
 steer create clusterrole --save-config: {takes: nothing}
 steer create clusterrole --show-managed-fields: {takes: nothing}
+steer create clusterrole --template: {takes: text}
+steer create clusterrole --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create clusterrole --verb: {takes: text, repeatable: true}
 steer create clusterrole -o: {takes: form}
 steer create clusterrole <1>: {takes: text, values: -1}
 steer create clusterrolebinding: {does: command}
+steer create clusterrolebinding --allow-missing-template-keys: {takes: nothing, default: true}
 steer create clusterrolebinding --clusterrole: {takes: text, required: true}
 steer create clusterrolebinding --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create clusterrolebinding --field-manager: {takes: text, default: steer-create}
 steer create clusterrolebinding --group: {takes: text, repeatable: true}
+steer create clusterrolebinding --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create clusterrolebinding --output: {takes: form}
 steer create clusterrolebinding --save-config: {takes: nothing}
 steer create clusterrolebinding --serviceaccount: {takes: text, repeatable: true}
 steer create clusterrolebinding --show-managed-fields: {takes: nothing}
+steer create clusterrolebinding --template: {takes: text}
 steer create clusterrolebinding --user: {takes: text, repeatable: true}
+steer create clusterrolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create clusterrolebinding -o: {takes: form}
 steer create clusterrolebinding <1>: {takes: text, values: -1}
 steer create cm: {does: command}
+steer create cm --allow-missing-template-keys: {takes: nothing, default: true}
 steer create cm --append-hash: {takes: nothing}
 steer create cm --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create cm --field-manager: {takes: text, default: steer-create}
 steer create cm --from-env-file: {takes: text, repeatable: true}
 steer create cm --from-file: {takes: text, repeatable: true}
 steer create cm --from-literal: {takes: text, repeatable: true}
+steer create cm --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create cm --output: {takes: form}
 steer create cm --save-config: {takes: nothing}
 steer create cm --show-managed-fields: {takes: nothing}
+steer create cm --template: {takes: text}
+steer create cm --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create cm -o: {takes: form}
 steer create cm <1>: {takes: text, values: -1}
 steer create configmap: {does: command}
+steer create configmap --allow-missing-template-keys: {takes: nothing, default: true}
 steer create configmap --append-hash: {takes: nothing}
 steer create configmap --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create configmap --field-manager: {takes: text, default: steer-create}
 steer create configmap --from-env-file: {takes: text, repeatable: true}
 steer create configmap --from-file: {takes: text, repeatable: true}
 steer create configmap --from-literal: {takes: text, repeatable: true}
+steer create configmap --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create configmap --output: {takes: form}
 steer create configmap --save-config: {takes: nothing}
 steer create configmap --show-managed-fields: {takes: nothing}
+steer create configmap --template: {takes: text}
+steer create configmap --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create configmap -o: {takes: form}
 steer create configmap <1>: {takes: text, values: -1}
 steer create cronjob: {does: command}
+steer create cronjob --allow-missing-template-keys: {takes: nothing, default: true}
 steer create cronjob --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create cronjob --field-manager: {takes: text, default: steer-create}
 steer create cronjob --image: {takes: text, required: true}
+steer create cronjob --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create cronjob --output: {takes: form}
 steer create cronjob --restart: {takes: text, default: OnFailure}
 steer create cronjob --save-config: {takes: nothing}
 steer create cronjob --schedule: {takes: text, required: true}
 steer create cronjob --show-managed-fields: {takes: nothing}
+steer create cronjob --template: {takes: text}
+steer create cronjob --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create cronjob -o: {takes: form}
 steer create cronjob <1>: {takes: text, values: -1}
 steer create deploy: {does: command}
+steer create deploy --allow-missing-template-keys: {takes: nothing, default: true}
 steer create deploy --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create deploy --field-manager: {takes: text, default: steer-create}
 steer create deploy --image: {takes: text, repeatable: true, required: true}
+steer create deploy --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create deploy --output: {takes: form}
 steer create deploy --port: {takes: integer, default: -1}
 steer create deploy --replicas: {takes: integer, default: 1}
 steer create deploy --save-config: {takes: nothing}
 steer create deploy --show-managed-fields: {takes: nothing}
+steer create deploy --template: {takes: text}
+steer create deploy --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create deploy -o: {takes: form}
 steer create deploy -r: {takes: integer, default: 1}
 steer create deploy <1>: {takes: text, values: -1}
 steer create deployment: {does: command}
+steer create deployment --allow-missing-template-keys: {takes: nothing, default: true}
 steer create deployment --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create deployment --field-manager: {takes: text, default: steer-create}
 steer create deployment --image: {takes: text, repeatable: true, required: true}
+steer create deployment --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create deployment --output: {takes: form}
 steer create deployment --port: {takes: integer, default: -1}
 steer create deployment --replicas: {takes: integer, default: 1}
 steer create deployment --save-config: {takes: nothing}
 steer create deployment --show-managed-fields: {takes: nothing}
+steer create deployment --template: {takes: text}
+steer create deployment --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create deployment -o: {takes: form}
 steer create deployment -r: {takes: integer, default: 1}
 steer create deployment <1>: {takes: text, values: -1}
 steer create ing: {does: command}
+steer create ing --allow-missing-template-keys: {takes: nothing, default: true}
 steer create ing --annotation: {takes: text, repeatable: true}
 steer create ing --class: {takes: text}
 steer create ing --default-backend: {takes: text}
 steer create ing --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create ing --field-manager: {takes: text, default: steer-create}
+steer create ing --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create ing --output: {takes: form}
 steer create ing --rule: {takes: text, repeatable: true}
 steer create ing --save-config: {takes: nothing}
 steer create ing --show-managed-fields: {takes: nothing}
+steer create ing --template: {takes: text}
+steer create ing --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create ing -o: {takes: form}
 steer create ing <1>: {takes: text, values: -1}
 steer create ingress: {does: command}
+steer create ingress --allow-missing-template-keys: {takes: nothing, default: true}
 steer create ingress --annotation: {takes: text, repeatable: true}
 steer create ingress --class: {takes: text}
 steer create ingress --default-backend: {takes: text}
 steer create ingress --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create ingress --field-manager: {takes: text, default: steer-create}
+steer create ingress --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create ingress --output: {takes: form}
 steer create ingress --rule: {takes: text, repeatable: true}
 steer create ingress --save-config: {takes: nothing}
 steer create ingress --show-managed-fields: {takes: nothing}
+steer create ingress --template: {takes: text}
+steer create ingress --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create ingress -o: {takes: form}
 steer create ingress <1>: {takes: text, values: -1}
 steer create job: {does: command}
+steer create job --allow-missing-template-keys: {takes: nothing, default: true}
 steer create job --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create job --field-manager: {takes: text, default: steer-create}
 steer create job --from: {takes: text}
 steer create job --image: {takes: text}
+steer create job --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create job --output: {takes: form}
 steer create job --save-config: {takes: nothing}
 steer create job --show-managed-fields: {takes: nothing}
+steer create job --template: {takes: text}
+steer create job --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create job -o: {takes: form}
 steer create job <1>: {takes: text, values: -1}
 steer create namespace: {does: command}
+steer create namespace --allow-missing-template-keys: {takes: nothing, default: true}
 steer create namespace --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create namespace --field-manager: {takes: text, default: steer-create}
+steer create namespace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create namespace --output: {takes: form}
 steer create namespace --save-config: {takes: nothing}
 steer create namespace --show-managed-fields: {takes: nothing}
+steer create namespace --template: {takes: text}
+steer create namespace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create namespace -o: {takes: form}
 steer create namespace <1>: {takes: text, values: -1}
 steer create ns: {does: command}
+steer create ns --allow-missing-template-keys: {takes: nothing, default: true}
 steer create ns --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create ns --field-manager: {takes: text, default: steer-create}
+steer create ns --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create ns --output: {takes: form}
 steer create ns --save-config: {takes: nothing}
 steer create ns --show-managed-fields: {takes: nothing}
+steer create ns --template: {takes: text}
+steer create ns --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create ns -o: {takes: form}
 steer create ns <1>: {takes: text, values: -1}
 steer create pc: {does: command}
+steer create pc --allow-missing-template-keys: {takes: nothing, default: true}
 steer create pc --description: {takes: text}
 steer create pc --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create pc --field-manager: {takes: text, default: steer-create}
 steer create pc --global-default: {takes: nothing}
+steer create pc --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create pc --output: {takes: form}
 steer create pc --preemption-policy: {takes: text, default: PreemptLowerPriority}
 steer create pc --save-config: {takes: nothing}
 steer create pc --show-managed-fields: {takes: nothing}
+steer create pc --template: {takes: text}
+steer create pc --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create pc --value: {takes: integer}
 steer create pc -o: {takes: form}
 steer create pc <1>: {takes: text, values: -1}
 steer create pdb: {does: command}
+steer create pdb --allow-missing-template-keys: {takes: nothing, default: true}
 steer create pdb --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create pdb --field-manager: {takes: text, default: steer-create}
 steer create pdb --max-unavailable: {takes: text}
 steer create pdb --min-available: {takes: text}
+steer create pdb --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create pdb --output: {takes: form}
 steer create pdb --save-config: {takes: nothing}
 steer create pdb --selector: {takes: text}
 steer create pdb --show-managed-fields: {takes: nothing}
+steer create pdb --template: {takes: text}
+steer create pdb --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create pdb -o: {takes: form}
 steer create pdb <1>: {takes: text, values: -1}
 steer create poddisruptionbudget: {does: command}
+steer create poddisruptionbudget --allow-missing-template-keys: {takes: nothing, default: true}
 steer create poddisruptionbudget --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create poddisruptionbudget --field-manager: {takes: text, default: steer-create}
 steer create poddisruptionbudget --max-unavailable: {takes: text}
 steer create poddisruptionbudget --min-available: {takes: text}
+steer create poddisruptionbudget --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create poddisruptionbudget --output: {takes: form}
 steer create poddisruptionbudget --save-config: {takes: nothing}
 steer create poddisruptionbudget --selector: {takes: text}
 steer create poddisruptionbudget --show-managed-fields: {takes: nothing}
+steer create poddisruptionbudget --template: {takes: text}
+steer create poddisruptionbudget --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create poddisruptionbudget -o: {takes: form}
 steer create poddisruptionbudget <1>: {takes: text, values: -1}
 steer create priorityclass: {does: command}
+steer create priorityclass --allow-missing-template-keys: {takes: nothing, default: true}
 steer create priorityclass --description: {takes: text}
 steer create priorityclass --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create priorityclass --field-manager: {takes: text, default: steer-create}
 steer create priorityclass --global-default: {takes: nothing}
+steer create priorityclass --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create priorityclass --output: {takes: form}
 steer create priorityclass --preemption-policy: {takes: text, default: PreemptLowerPriority}
 steer create priorityclass --save-config: {takes: nothing}
 steer create priorityclass --show-managed-fields: {takes: nothing}
+steer create priorityclass --template: {takes: text}
+steer create priorityclass --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create priorityclass --value: {takes: integer}
 steer create priorityclass -o: {takes: form}
 steer create priorityclass <1>: {takes: text, values: -1}
 steer create quota: {does: command}
+steer create quota --allow-missing-template-keys: {takes: nothing, default: true}
 steer create quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create quota --field-manager: {takes: text, default: steer-create}
 steer create quota --hard: {takes: text}
+steer create quota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create quota --output: {takes: form}
 steer create quota --save-config: {takes: nothing}
 steer create quota --scopes: {takes: text, repeatable: true}
 steer create quota --show-managed-fields: {takes: nothing}
+steer create quota --template: {takes: text}
+steer create quota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create quota -o: {takes: form}
 steer create quota <1>: {takes: text, values: -1}
 steer create resourcequota: {does: command}
+steer create resourcequota --allow-missing-template-keys: {takes: nothing, default: true}
 steer create resourcequota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create resourcequota --field-manager: {takes: text, default: steer-create}
 steer create resourcequota --hard: {takes: text}
+steer create resourcequota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create resourcequota --output: {takes: form}
 steer create resourcequota --save-config: {takes: nothing}
 steer create resourcequota --scopes: {takes: text, repeatable: true}
 steer create resourcequota --show-managed-fields: {takes: nothing}
+steer create resourcequota --template: {takes: text}
+steer create resourcequota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create resourcequota -o: {takes: form}
 steer create resourcequota <1>: {takes: text, values: -1}
 steer create role: {does: command}
+steer create role --allow-missing-template-keys: {takes: nothing, default: true}
 steer create role --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create role --field-manager: {takes: text, default: steer-create}
+steer create role --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create role --output: {takes: form}
 steer create role --resource: {takes: text, repeatable: true}
 steer create role --resource-name: {takes: text, repeatable: true}
 steer create role --save-config: {takes: nothing}
 steer create role --show-managed-fields: {takes: nothing}
+steer create role --template: {takes: text}
+steer create role --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create role --verb: {takes: text, repeatable: true}
 steer create role -o: {takes: form}
 steer create role <1>: {takes: text, values: -1}
 steer create rolebinding: {does: command}
+steer create rolebinding --allow-missing-template-keys: {takes: nothing, default: true}
 steer create rolebinding --clusterrole: {takes: text}
 steer create rolebinding --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create rolebinding --field-manager: {takes: text, default: steer-create}
 steer create rolebinding --group: {takes: text, repeatable: true}
+steer create rolebinding --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create rolebinding --output: {takes: form}
 steer create rolebinding --role: {takes: text}
 steer create rolebinding --save-config: {takes: nothing}
 steer create rolebinding --serviceaccount: {takes: text, repeatable: true}
 steer create rolebinding --show-managed-fields: {takes: nothing}
+steer create rolebinding --template: {takes: text}
 steer create rolebinding --user: {takes: text, repeatable: true}
+steer create rolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create rolebinding -o: {takes: form}
 steer create rolebinding <1>: {takes: text, values: -1}
 steer create sa: {does: command}
+steer create sa --allow-missing-template-keys: {takes: nothing, default: true}
 steer create sa --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create sa --field-manager: {takes: text, default: steer-create}
+steer create sa --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create sa --output: {takes: form}
 steer create sa --save-config: {takes: nothing}
 steer create sa --show-managed-fields: {takes: nothing}
+steer create sa --template: {takes: text}
+steer create sa --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create sa -o: {takes: form}
 steer create sa <1>: {takes: text, values: -1}
 steer create secret: {does: group}
 steer create secret docker-registry: {does: command}
+steer create secret docker-registry --allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret docker-registry --append-hash: {takes: nothing}
 steer create secret docker-registry --docker-email: {takes: text}
 steer create secret docker-registry --docker-password: {takes: text}
@@ -903,154 +1076,221 @@ steer create secret docker-registry --docker-username: {takes: text}
 steer create secret docker-registry --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create secret docker-registry --field-manager: {takes: text, default: steer-create}
 steer create secret docker-registry --from-file: {takes: text, repeatable: true}
+steer create secret docker-registry --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret docker-registry --output: {takes: form}
 steer create secret docker-registry --save-config: {takes: nothing}
 steer create secret docker-registry --show-managed-fields: {takes: nothing}
+steer create secret docker-registry --template: {takes: text}
+steer create secret docker-registry --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create secret docker-registry -o: {takes: form}
 steer create secret docker-registry <1>: {takes: text, values: -1}
 steer create secret generic: {does: command}
+steer create secret generic --allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret generic --append-hash: {takes: nothing}
 steer create secret generic --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create secret generic --field-manager: {takes: text, default: steer-create}
 steer create secret generic --from-env-file: {takes: text, repeatable: true}
 steer create secret generic --from-file: {takes: text, repeatable: true}
 steer create secret generic --from-literal: {takes: text, repeatable: true}
+steer create secret generic --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret generic --output: {takes: form}
 steer create secret generic --save-config: {takes: nothing}
 steer create secret generic --show-managed-fields: {takes: nothing}
+steer create secret generic --template: {takes: text}
 steer create secret generic --type: {takes: text}
+steer create secret generic --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create secret generic -o: {takes: form}
 steer create secret generic <1>: {takes: text, values: -1}
 steer create secret tls: {does: command}
+steer create secret tls --allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret tls --append-hash: {takes: nothing}
 steer create secret tls --cert: {takes: text}
 steer create secret tls --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create secret tls --field-manager: {takes: text, default: steer-create}
 steer create secret tls --key: {takes: text}
+steer create secret tls --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create secret tls --output: {takes: form}
 steer create secret tls --save-config: {takes: nothing}
 steer create secret tls --show-managed-fields: {takes: nothing}
+steer create secret tls --template: {takes: text}
+steer create secret tls --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create secret tls -o: {takes: form}
 steer create secret tls <1>: {takes: text, values: -1}
 steer create service: {does: group}
 steer create service clusterip: {does: command}
+steer create service clusterip --allow-missing-template-keys: {takes: nothing, default: true}
 steer create service clusterip --clusterip: {takes: text}
 steer create service clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create service clusterip --field-manager: {takes: text, default: steer-create}
+steer create service clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create service clusterip --output: {takes: form}
 steer create service clusterip --save-config: {takes: nothing}
 steer create service clusterip --show-managed-fields: {takes: nothing}
 steer create service clusterip --tcp: {takes: text, repeatable: true}
+steer create service clusterip --template: {takes: text}
+steer create service clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create service clusterip -o: {takes: form}
 steer create service clusterip <1>: {takes: text, values: -1}
 steer create service externalname: {does: command}
+steer create service externalname --allow-missing-template-keys: {takes: nothing, default: true}
 steer create service externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create service externalname --external-name: {takes: text, required: true}
 steer create service externalname --field-manager: {takes: text, default: steer-create}
+steer create service externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create service externalname --output: {takes: form}
 steer create service externalname --save-config: {takes: nothing}
 steer create service externalname --show-managed-fields: {takes: nothing}
 steer create service externalname --tcp: {takes: text, repeatable: true}
+steer create service externalname --template: {takes: text}
+steer create service externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create service externalname -o: {takes: form}
 steer create service externalname <1>: {takes: text, values: -1}
 steer create service loadbalancer: {does: command}
+steer create service loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
 steer create service loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create service loadbalancer --field-manager: {takes: text, default: steer-create}
+steer create service loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create service loadbalancer --output: {takes: form}
 steer create service loadbalancer --save-config: {takes: nothing}
 steer create service loadbalancer --show-managed-fields: {takes: nothing}
 steer create service loadbalancer --tcp: {takes: text, repeatable: true}
+steer create service loadbalancer --template: {takes: text}
+steer create service loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create service loadbalancer -o: {takes: form}
 steer create service loadbalancer <1>: {takes: text, values: -1}
 steer create service nodeport: {does: command}
+steer create service nodeport --allow-missing-template-keys: {takes: nothing, default: true}
 steer create service nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create service nodeport --field-manager: {takes: text, default: steer-create}
+steer create service nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create service nodeport --node-port: {takes: integer}
 steer create service nodeport --output: {takes: form}
 steer create service nodeport --save-config: {takes: nothing}
 steer create service nodeport --show-managed-fields: {takes: nothing}
 steer create service nodeport --tcp: {takes: text, repeatable: true}
+steer create service nodeport --template: {takes: text}
+steer create service nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create service nodeport -o: {takes: form}
 steer create service nodeport <1>: {takes: text, values: -1}
 steer create serviceaccount: {does: command}
+steer create serviceaccount --allow-missing-template-keys: {takes: nothing, default: true}
 steer create serviceaccount --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create serviceaccount --field-manager: {takes: text, default: steer-create}
+steer create serviceaccount --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create serviceaccount --output: {takes: form}
 steer create serviceaccount --save-config: {takes: nothing}
 steer create serviceaccount --show-managed-fields: {takes: nothing}
+steer create serviceaccount --template: {takes: text}
+steer create serviceaccount --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create serviceaccount -o: {takes: form}
 steer create serviceaccount <1>: {takes: text, values: -1}
 steer create svc: {does: group}
 steer create svc clusterip: {does: command}
+steer create svc clusterip --allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc clusterip --clusterip: {takes: text}
 steer create svc clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create svc clusterip --field-manager: {takes: text, default: steer-create}
+steer create svc clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc clusterip --output: {takes: form}
 steer create svc clusterip --save-config: {takes: nothing}
 steer create svc clusterip --show-managed-fields: {takes: nothing}
 steer create svc clusterip --tcp: {takes: text, repeatable: true}
+steer create svc clusterip --template: {takes: text}
+steer create svc clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create svc clusterip -o: {takes: form}
 steer create svc clusterip <1>: {takes: text, values: -1}
 steer create svc externalname: {does: command}
+steer create svc externalname --allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create svc externalname --external-name: {takes: text, required: true}
 steer create svc externalname --field-manager: {takes: text, default: steer-create}
+steer create svc externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc externalname --output: {takes: form}
 steer create svc externalname --save-config: {takes: nothing}
 steer create svc externalname --show-managed-fields: {takes: nothing}
 steer create svc externalname --tcp: {takes: text, repeatable: true}
+steer create svc externalname --template: {takes: text}
+steer create svc externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create svc externalname -o: {takes: form}
 steer create svc externalname <1>: {takes: text, values: -1}
 steer create svc loadbalancer: {does: command}
+steer create svc loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create svc loadbalancer --field-manager: {takes: text, default: steer-create}
+steer create svc loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc loadbalancer --output: {takes: form}
 steer create svc loadbalancer --save-config: {takes: nothing}
 steer create svc loadbalancer --show-managed-fields: {takes: nothing}
 steer create svc loadbalancer --tcp: {takes: text, repeatable: true}
+steer create svc loadbalancer --template: {takes: text}
+steer create svc loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create svc loadbalancer -o: {takes: form}
 steer create svc loadbalancer <1>: {takes: text, values: -1}
 steer create svc nodeport: {does: command}
+steer create svc nodeport --allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer create svc nodeport --field-manager: {takes: text, default: steer-create}
+steer create svc nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create svc nodeport --node-port: {takes: integer}
 steer create svc nodeport --output: {takes: form}
 steer create svc nodeport --save-config: {takes: nothing}
 steer create svc nodeport --show-managed-fields: {takes: nothing}
 steer create svc nodeport --tcp: {takes: text, repeatable: true}
+steer create svc nodeport --template: {takes: text}
+steer create svc nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer create svc nodeport -o: {takes: form}
 steer create svc nodeport <1>: {takes: text, values: -1}
 steer create token: {does: command}
+steer create token --allow-missing-template-keys: {takes: nothing, default: true}
 steer create token --audience: {takes: text, repeatable: true}
 steer create token --bound-object-kind: {takes: text}
 steer create token --bound-object-name: {takes: text}
 steer create token --bound-object-uid: {takes: text}
 steer create token --duration: {takes: duration}
+steer create token --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer create token --output: {takes: form}
+steer create token --show-managed-fields: {takes: nothing}
+steer create token --template: {takes: text}
 steer create token -o: {takes: form}
 steer create token <1>: {takes: text, values: -1}
 steer debug: {does: command}
+steer debug --arguments-only: {takes: nothing}
 steer debug --attach: {takes: nothing}
 steer debug --container: {takes: text}
 steer debug --copy-to: {takes: text}
+steer debug --custom: {takes: file}
 steer debug --env: {takes: text, repeatable: true}
+steer debug --filename: {takes: text}
 steer debug --image: {takes: text}
 steer debug --image-pull-policy: {takes: text}
+steer debug --keep-annotations: {takes: nothing}
+steer debug --keep-init-containers: {takes: nothing, default: true}
+steer debug --keep-labels: {takes: nothing}
+steer debug --keep-liveness: {takes: nothing}
+steer debug --keep-readiness: {takes: nothing}
+steer debug --keep-startup: {takes: nothing}
 steer debug --no-attach: {takes: nothing}
+steer debug --no-keep-init-containers: {takes: nothing, default: true}
+steer debug --no-share-processes: {takes: nothing}
 steer debug --profile: {takes: choice, choices: [legacy, general, baseline, restricted, netadmin, sysadmin], default: legacy}
 steer debug --quiet: {takes: nothing}
+steer debug --replace: {takes: nothing}
 steer debug --same-node: {takes: nothing}
+steer debug --set-image: {takes: text, repeatable: true}
+steer debug --share-processes: {takes: nothing}
 steer debug --stdin: {takes: nothing}
 steer debug --target: {takes: text}
 steer debug --tty: {takes: nothing}
 steer debug -c: {takes: text}
+steer debug -f: {takes: text}
 steer debug -i: {takes: nothing}
 steer debug -q: {takes: nothing}
 steer debug -t: {takes: nothing}
-steer debug <1>: {takes: text, values: -1, required: true}
+steer debug <1>: {takes: text, values: -1}
 steer delete: {does: command}
 steer delete --all: {takes: nothing}
 steer delete --all-namespaces: {takes: nothing}
+steer delete --allow-missing-template-keys: {takes: nothing, default: true}
 steer delete --cascade: {takes: text, default: background}
 steer delete --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer delete --field-selector: {takes: text}
@@ -1058,27 +1298,34 @@ steer delete --filename: {takes: text, repeatable: true}
 steer delete --force: {takes: nothing}
 steer delete --grace-period: {takes: duration}
 steer delete --ignore-not-found: {takes: nothing}
+steer delete --interactive: {takes: nothing}
 steer delete --kustomize: {takes: text}
+steer delete --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer delete --no-wait: {takes: nothing, default: true}
 steer delete --now: {takes: nothing}
 steer delete --output: {takes: form}
 steer delete --recursive: {takes: nothing}
 steer delete --selector: {takes: text}
+steer delete --template: {takes: text}
 steer delete --timeout: {takes: duration}
 steer delete --wait: {takes: nothing, default: true}
 steer delete -A: {takes: nothing}
 steer delete -R: {takes: nothing}
 steer delete -f: {takes: text, repeatable: true}
+steer delete -i: {takes: nothing}
 steer delete -k: {takes: text}
 steer delete -l: {takes: text}
 steer delete -o: {takes: form}
 steer delete <1>: {takes: text, values: -1}
 steer describe: {does: command}
 steer describe --all-namespaces: {takes: nothing}
+steer describe --chunk-size: {takes: text}
 steer describe --filename: {takes: text, repeatable: true}
 steer describe --kustomize: {takes: text}
+steer describe --no-show-events: {takes: nothing, default: true}
 steer describe --recursive: {takes: nothing}
 steer describe --selector: {takes: text}
+steer describe --show-events: {takes: nothing, default: true}
 steer describe -A: {takes: nothing}
 steer describe -R: {takes: nothing}
 steer describe -f: {takes: text, repeatable: true}
@@ -1088,6 +1335,8 @@ steer describe <1>: {takes: text, values: -1}
 steer diff: {does: command}
 steer diff --all-namespaces: {takes: nothing}
 steer diff --color: {takes: choice, choices: [auto, always, never], default: auto}
+steer diff --concurrency: {takes: text}
+steer diff --field-manager: {takes: text, default: steer}
 steer diff --filename: {takes: text, repeatable: true}
 steer diff --force-conflicts: {takes: nothing}
 steer diff --from: {takes: text}
@@ -1096,6 +1345,7 @@ steer diff --output: {takes: choice, choices: [diff, json, yaml], default: diff}
 steer diff --recursive: {takes: nothing}
 steer diff --selector: {takes: text}
 steer diff --server-side: {takes: nothing}
+steer diff --show-managed-fields: {takes: nothing}
 steer diff --to: {takes: text, default: 0s}
 steer diff -A: {takes: nothing}
 steer diff -R: {takes: nothing}
@@ -1112,13 +1362,16 @@ steer doctor --registry: {takes: nothing}
 steer doctor --strict: {takes: nothing}
 steer doctor -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer drain: {does: command}
+steer drain --chunk-size: {takes: text}
 steer drain --delete-emptydir-data: {takes: nothing}
+steer drain --disable-eviction: {takes: nothing}
 steer drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer drain --force: {takes: nothing}
 steer drain --grace-period: {takes: duration, default: -1}
 steer drain --ignore-daemonsets: {takes: nothing}
 steer drain --pod-selector: {takes: text}
 steer drain --selector: {takes: text}
+steer drain --skip-wait-for-delete-timeout: {takes: duration}
 steer drain --timeout: {takes: duration}
 steer drain -l: {takes: text}
 steer drain <1>: {takes: text, values: -1}
@@ -1133,20 +1386,40 @@ steer drill -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer drill -y: {takes: nothing}
 steer drill <1>: {takes: choice, choices: [quorum-loss, partition, kill-node, slow-disk, full-disk, clock-jump, long-power-off, full-node, lost-disk, restore-backup], required: true}
 steer edit: {does: command}
+steer edit --allow-missing-template-keys: {takes: nothing, default: true}
 steer edit --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer edit --field-manager: {takes: text, default: steer-edit}
+steer edit --filename: {takes: text, repeatable: true}
+steer edit --kustomize: {takes: text}
+steer edit --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer edit --no-windows-line-endings: {takes: nothing}
 steer edit --output: {takes: form}
+steer edit --output-patch: {takes: nothing}
+steer edit --recursive: {takes: nothing}
 steer edit --save-config: {takes: nothing}
 steer edit --show-managed-fields: {takes: nothing}
+steer edit --subresource: {takes: choice, choices: [status, scale]}
+steer edit --template: {takes: text}
+steer edit --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer edit --windows-line-endings: {takes: nothing}
+steer edit -R: {takes: nothing}
+steer edit -f: {takes: text, repeatable: true}
+steer edit -k: {takes: text}
 steer edit -o: {takes: form}
 steer edit <1>: {takes: text, values: -1, required: true}
 steer envtest: {does: command}
 steer envtest <1>: {takes: directory}
+steer edit <1>: {takes: text, values: -1}
 steer events: {does: command}
 steer events --all-namespaces: {takes: nothing}
+steer events --allow-missing-template-keys: {takes: nothing, default: true}
+steer events --chunk-size: {takes: text}
 steer events --for: {takes: text}
+steer events --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer events --no-headers: {takes: nothing}
 steer events --output: {takes: form}
+steer events --show-managed-fields: {takes: nothing}
+steer events --template: {takes: text}
 steer events --types: {takes: text}
 steer events --watch: {takes: nothing}
 steer events -A: {takes: nothing}
@@ -1154,11 +1427,16 @@ steer events -o: {takes: form}
 steer events -w: {takes: nothing}
 steer exec: {does: command}
 steer exec --container: {takes: text}
+steer exec --filename: {takes: text}
+steer exec --pod-running-timeout: {takes: duration}
+steer exec --quiet: {takes: nothing}
 steer exec --stdin: {takes: nothing}
 steer exec --tty: {takes: nothing}
 steer exec -c: {takes: text}
+steer exec -f: {takes: text}
 steer exec -i: {takes: nothing}
 steer exec -it: {takes: nothing}
+steer exec -q: {takes: nothing}
 steer exec -t: {takes: nothing}
 steer exec -ti: {takes: nothing}
 steer exec <1>: {takes: text, values: -1, required: true}
@@ -1167,6 +1445,7 @@ steer explain --api-version: {takes: text}
 steer explain --recursive: {takes: nothing}
 steer explain <1>: {takes: text, values: -1}
 steer expose: {does: command}
+steer expose --allow-missing-template-keys: {takes: nothing, default: true}
 steer expose --cluster-ip: {takes: text}
 steer expose --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer expose --external-ip: {takes: text}
@@ -1176,6 +1455,7 @@ steer expose --kustomize: {takes: text}
 steer expose --labels: {takes: text}
 steer expose --load-balancer-ip: {takes: text}
 steer expose --name: {takes: text}
+steer expose --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer expose --output: {takes: form}
 steer expose --overrides: {takes: text}
 steer expose --port: {takes: text}
@@ -1186,6 +1466,7 @@ steer expose --selector: {takes: text}
 steer expose --session-affinity: {takes: text}
 steer expose --show-managed-fields: {takes: nothing}
 steer expose --target-port: {takes: text}
+steer expose --template: {takes: text}
 steer expose --type: {takes: text}
 steer expose -R: {takes: nothing}
 steer expose -f: {takes: text, repeatable: true}
@@ -1195,6 +1476,7 @@ steer expose -o: {takes: form}
 steer expose <1>: {takes: text, values: -1}
 steer get: {does: command}
 steer get --all-namespaces: {takes: nothing}
+steer get --allow-missing-template-keys: {takes: nothing, default: true}
 steer get --at: {takes: text}
 steer get --chunk-size: {takes: text}
 steer get --field-selector: {takes: text}
@@ -1202,16 +1484,20 @@ steer get --filename: {takes: text, repeatable: true}
 steer get --ignore-not-found: {takes: nothing}
 steer get --kustomize: {takes: text}
 steer get --label-columns: {takes: text, repeatable: true}
+steer get --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer get --no-headers: {takes: nothing}
+steer get --no-server-print: {takes: nothing, default: true}
 steer get --output: {takes: form}
 steer get --output-watch-events: {takes: nothing}
 steer get --recursive: {takes: nothing}
 steer get --selector: {takes: text}
+steer get --server-print: {takes: nothing, default: true}
 steer get --show-kind: {takes: nothing}
 steer get --show-labels: {takes: nothing}
 steer get --show-managed-fields: {takes: nothing}
 steer get --sort-by: {takes: text}
 steer get --subresource: {takes: choice, choices: [status, scale]}
+steer get --template: {takes: text}
 steer get --watch: {takes: nothing}
 steer get --watch-only: {takes: nothing}
 steer get -A: {takes: nothing}
@@ -1395,18 +1681,22 @@ steer lab up -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer label: {does: command}
 steer label --all: {takes: nothing}
 steer label --all-namespaces: {takes: nothing}
+steer label --allow-missing-template-keys: {takes: nothing, default: true}
 steer label --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer label --field-manager: {takes: text, default: steer-label}
 steer label --field-selector: {takes: text}
 steer label --filename: {takes: text, repeatable: true}
 steer label --kustomize: {takes: text}
 steer label --list: {takes: nothing}
+steer label --local: {takes: nothing}
+steer label --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer label --output: {takes: form}
 steer label --overwrite: {takes: nothing}
 steer label --recursive: {takes: nothing}
 steer label --resource-version: {takes: text}
 steer label --selector: {takes: text}
 steer label --show-managed-fields: {takes: nothing}
+steer label --template: {takes: text}
 steer label -A: {takes: nothing}
 steer label -R: {takes: nothing}
 steer label -f: {takes: text, repeatable: true}
@@ -1416,9 +1706,14 @@ steer label -o: {takes: form}
 steer label <1>: {takes: text, values: -1}
 steer logs: {does: command}
 steer logs --all-containers: {takes: nothing}
+steer logs --all-pods: {takes: nothing}
 steer logs --container: {takes: text}
 steer logs --follow: {takes: nothing}
+steer logs --ignore-errors: {takes: nothing}
+steer logs --insecure-skip-tls-verify-backend: {takes: nothing}
 steer logs --limit-bytes: {takes: size}
+steer logs --max-log-requests: {takes: integer range}
+steer logs --pod-running-timeout: {takes: duration}
 steer logs --prefix: {takes: nothing}
 steer logs --previous: {takes: nothing}
 steer logs --selector: {takes: text}
@@ -1862,16 +2157,19 @@ steer package upgrade -o: {takes: choice, choices: [text, json], default: text}
 steer package upgrade <1>: {takes: text, required: true}
 steer package upgrade <2>: {takes: text, required: true}
 steer patch: {does: command}
+steer patch --allow-missing-template-keys: {takes: nothing, default: true}
 steer patch --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer patch --field-manager: {takes: text, default: steer-patch}
 steer patch --filename: {takes: text, repeatable: true}
 steer patch --kustomize: {takes: text}
+steer patch --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer patch --output: {takes: form}
 steer patch --patch: {takes: text}
 steer patch --patch-file: {takes: filename}
 steer patch --recursive: {takes: nothing}
 steer patch --show-managed-fields: {takes: nothing}
 steer patch --subresource: {takes: text}
+steer patch --template: {takes: text}
 steer patch --type: {takes: text, default: strategic}
 steer patch -R: {takes: nothing}
 steer patch -f: {takes: text, repeatable: true}
@@ -1890,9 +2188,11 @@ steer policy apply -o: {takes: choice, choices: [text, json, yaml], default: tex
 steer policy apply <1>: {takes: file, required: true}
 steer port-forward: {does: command}
 steer port-forward --address: {takes: text, default: localhost}
+steer port-forward --pod-running-timeout: {takes: duration}
 steer port-forward <1>: {takes: text, required: true}
 steer port-forward <2>: {takes: text, values: -1}
 steer replace: {does: command}
+steer replace --allow-missing-template-keys: {takes: nothing, default: true}
 steer replace --cascade: {takes: text, default: background}
 steer replace --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer replace --field-manager: {takes: text, default: steer-replace}
@@ -1900,13 +2200,16 @@ steer replace --filename: {takes: text, repeatable: true}
 steer replace --force: {takes: nothing}
 steer replace --grace-period: {takes: duration}
 steer replace --kustomize: {takes: text}
+steer replace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer replace --output: {takes: form}
 steer replace --recursive: {takes: nothing}
 steer replace --save-config: {takes: nothing}
 steer replace --show-managed-fields: {takes: nothing}
 steer replace --subresource: {takes: choice, choices: [status, scale]}
+steer replace --template: {takes: text}
 steer replace --timeout: {takes: duration}
 steer replace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer replace --wait: {takes: nothing}
 steer replace -R: {takes: nothing}
 steer replace -f: {takes: text, repeatable: true}
 steer replace -k: {takes: text}
@@ -1926,59 +2229,89 @@ steer rollout: {does: group}
 steer rollout history: {does: command}
 steer rollout history --all: {takes: nothing}
 steer rollout history --all-namespaces: {takes: nothing}
+steer rollout history --allow-missing-template-keys: {takes: nothing, default: true}
 steer rollout history --field-selector: {takes: text}
 steer rollout history --filename: {takes: text, repeatable: true}
 steer rollout history --kustomize: {takes: text}
+steer rollout history --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout history --output: {takes: form}
 steer rollout history --recursive: {takes: nothing}
 steer rollout history --revision: {takes: integer}
 steer rollout history --selector: {takes: text}
+steer rollout history --show-managed-fields: {takes: nothing}
+steer rollout history --template: {takes: text}
 steer rollout history -A: {takes: nothing}
 steer rollout history -R: {takes: nothing}
 steer rollout history -f: {takes: text, repeatable: true}
 steer rollout history -k: {takes: text}
 steer rollout history -l: {takes: text}
+steer rollout history -o: {takes: form}
 steer rollout history <1>: {takes: text, values: -1}
 steer rollout pause: {does: command}
 steer rollout pause --all: {takes: nothing}
 steer rollout pause --all-namespaces: {takes: nothing}
+steer rollout pause --allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout pause --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer rollout pause --field-manager: {takes: text, default: steer-rollout}
 steer rollout pause --field-selector: {takes: text}
 steer rollout pause --filename: {takes: text, repeatable: true}
 steer rollout pause --kustomize: {takes: text}
+steer rollout pause --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout pause --output: {takes: form}
 steer rollout pause --recursive: {takes: nothing}
 steer rollout pause --selector: {takes: text}
+steer rollout pause --show-managed-fields: {takes: nothing}
+steer rollout pause --template: {takes: text}
 steer rollout pause -A: {takes: nothing}
 steer rollout pause -R: {takes: nothing}
 steer rollout pause -f: {takes: text, repeatable: true}
 steer rollout pause -k: {takes: text}
 steer rollout pause -l: {takes: text}
+steer rollout pause -o: {takes: form}
 steer rollout pause <1>: {takes: text, values: -1}
 steer rollout restart: {does: command}
 steer rollout restart --all: {takes: nothing}
 steer rollout restart --all-namespaces: {takes: nothing}
+steer rollout restart --allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout restart --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer rollout restart --field-manager: {takes: text, default: steer-rollout}
 steer rollout restart --field-selector: {takes: text}
 steer rollout restart --filename: {takes: text, repeatable: true}
 steer rollout restart --kustomize: {takes: text}
+steer rollout restart --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout restart --output: {takes: form}
 steer rollout restart --recursive: {takes: nothing}
 steer rollout restart --selector: {takes: text}
+steer rollout restart --show-managed-fields: {takes: nothing}
+steer rollout restart --template: {takes: text}
 steer rollout restart -A: {takes: nothing}
 steer rollout restart -R: {takes: nothing}
 steer rollout restart -f: {takes: text, repeatable: true}
 steer rollout restart -k: {takes: text}
 steer rollout restart -l: {takes: text}
+steer rollout restart -o: {takes: form}
 steer rollout restart <1>: {takes: text, values: -1}
 steer rollout resume: {does: command}
 steer rollout resume --all: {takes: nothing}
 steer rollout resume --all-namespaces: {takes: nothing}
+steer rollout resume --allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout resume --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer rollout resume --field-manager: {takes: text, default: steer-rollout}
 steer rollout resume --field-selector: {takes: text}
 steer rollout resume --filename: {takes: text, repeatable: true}
 steer rollout resume --kustomize: {takes: text}
+steer rollout resume --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout resume --output: {takes: form}
 steer rollout resume --recursive: {takes: nothing}
 steer rollout resume --selector: {takes: text}
+steer rollout resume --show-managed-fields: {takes: nothing}
+steer rollout resume --template: {takes: text}
 steer rollout resume -A: {takes: nothing}
 steer rollout resume -R: {takes: nothing}
 steer rollout resume -f: {takes: text, repeatable: true}
 steer rollout resume -k: {takes: text}
 steer rollout resume -l: {takes: text}
+steer rollout resume -o: {takes: form}
 steer rollout resume <1>: {takes: text, values: -1}
 steer rollout status: {does: command}
 steer rollout status --all: {takes: nothing}
@@ -1988,6 +2321,7 @@ steer rollout status --filename: {takes: text, repeatable: true}
 steer rollout status --kustomize: {takes: text}
 steer rollout status --no-watch: {takes: nothing, default: true}
 steer rollout status --recursive: {takes: nothing}
+steer rollout status --revision: {takes: integer}
 steer rollout status --selector: {takes: text}
 steer rollout status --timeout: {takes: duration}
 steer rollout status --watch: {takes: nothing, default: true}
@@ -2001,31 +2335,45 @@ steer rollout status <1>: {takes: text, values: -1}
 steer rollout undo: {does: command}
 steer rollout undo --all: {takes: nothing}
 steer rollout undo --all-namespaces: {takes: nothing}
+steer rollout undo --allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout undo --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer rollout undo --field-manager: {takes: text, default: steer-rollout}
 steer rollout undo --field-selector: {takes: text}
 steer rollout undo --filename: {takes: text, repeatable: true}
 steer rollout undo --kustomize: {takes: text}
+steer rollout undo --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer rollout undo --output: {takes: form}
 steer rollout undo --recursive: {takes: nothing}
 steer rollout undo --selector: {takes: text}
+steer rollout undo --show-managed-fields: {takes: nothing}
+steer rollout undo --template: {takes: text}
 steer rollout undo --to-revision: {takes: integer}
 steer rollout undo -A: {takes: nothing}
 steer rollout undo -R: {takes: nothing}
 steer rollout undo -f: {takes: text, repeatable: true}
 steer rollout undo -k: {takes: text}
 steer rollout undo -l: {takes: text}
+steer rollout undo -o: {takes: form}
 steer rollout undo <1>: {takes: text, values: -1}
 steer run: {does: command}
+steer run --allow-missing-template-keys: {takes: nothing, default: true}
 steer run --annotations: {takes: text, repeatable: true}
 steer run --attach: {takes: nothing}
+steer run --cascade: {takes: text, default: background}
 steer run --command: {takes: nothing}
 steer run --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer run --env: {takes: text, repeatable: true}
 steer run --expose: {takes: nothing}
 steer run --field-manager: {takes: text, default: steer-run}
+steer run --force: {takes: nothing}
+steer run --grace-period: {takes: duration}
 steer run --image: {takes: text, required: true}
 steer run --image-pull-policy: {takes: text}
 steer run --labels: {takes: text}
 steer run --leave-stdin-open: {takes: nothing}
+steer run --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer run --no-attach: {takes: nothing}
+steer run --no-wait: {takes: nothing, default: true}
 steer run --output: {takes: form}
 steer run --overrides: {takes: text}
 steer run --pod-running-timeout: {takes: duration, default: 60.0}
@@ -2037,7 +2385,10 @@ steer run --rm: {takes: nothing}
 steer run --save-config: {takes: nothing}
 steer run --show-managed-fields: {takes: nothing}
 steer run --stdin: {takes: nothing}
+steer run --template: {takes: text}
+steer run --timeout: {takes: duration}
 steer run --tty: {takes: nothing}
+steer run --wait: {takes: nothing, default: true}
 steer run -i: {takes: nothing}
 steer run -l: {takes: text}
 steer run -o: {takes: form}
@@ -2047,17 +2398,22 @@ steer run <1>: {takes: text, values: -1}
 steer scale: {does: command}
 steer scale --all: {takes: nothing}
 steer scale --all-namespaces: {takes: nothing}
+steer scale --allow-missing-template-keys: {takes: nothing, default: true}
 steer scale --current-replicas: {takes: integer, default: -1}
 steer scale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer scale --field-manager: {takes: text, default: steer-scale}
 steer scale --field-selector: {takes: text}
 steer scale --filename: {takes: text, repeatable: true}
 steer scale --kustomize: {takes: text}
+steer scale --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer scale --output: {takes: form}
 steer scale --recursive: {takes: nothing}
 steer scale --replicas: {takes: integer, required: true}
+steer scale --resource-version: {takes: text}
 steer scale --selector: {takes: text}
 steer scale --show-managed-fields: {takes: nothing}
+steer scale --template: {takes: text}
+steer scale --timeout: {takes: duration}
 steer scale -A: {takes: nothing}
 steer scale -R: {takes: nothing}
 steer scale -f: {takes: text, repeatable: true}
@@ -2069,6 +2425,7 @@ steer set: {does: group}
 steer set env: {does: command}
 steer set env --all: {takes: nothing}
 steer set env --all-namespaces: {takes: nothing}
+steer set env --allow-missing-template-keys: {takes: nothing, default: true}
 steer set env --containers: {takes: text, default: '*'}
 steer set env --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set env --env: {takes: text, repeatable: true}
@@ -2079,6 +2436,8 @@ steer set env --from: {takes: text}
 steer set env --keys: {takes: text, repeatable: true}
 steer set env --kustomize: {takes: text}
 steer set env --list: {takes: nothing}
+steer set env --local: {takes: nothing}
+steer set env --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set env --no-overwrite: {takes: nothing, default: true}
 steer set env --output: {takes: form}
 steer set env --overwrite: {takes: nothing, default: true}
@@ -2087,6 +2446,7 @@ steer set env --recursive: {takes: nothing}
 steer set env --resolve: {takes: nothing}
 steer set env --selector: {takes: text}
 steer set env --show-managed-fields: {takes: nothing}
+steer set env --template: {takes: text}
 steer set env -A: {takes: nothing}
 steer set env -R: {takes: nothing}
 steer set env -c: {takes: text, default: '*'}
@@ -2099,15 +2459,19 @@ steer set env <1>: {takes: text, values: -1}
 steer set image: {does: command}
 steer set image --all: {takes: nothing}
 steer set image --all-namespaces: {takes: nothing}
+steer set image --allow-missing-template-keys: {takes: nothing, default: true}
 steer set image --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set image --field-manager: {takes: text, default: steer-set}
 steer set image --field-selector: {takes: text}
 steer set image --filename: {takes: text, repeatable: true}
 steer set image --kustomize: {takes: text}
+steer set image --local: {takes: nothing}
+steer set image --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set image --output: {takes: form}
 steer set image --recursive: {takes: nothing}
 steer set image --selector: {takes: text}
 steer set image --show-managed-fields: {takes: nothing}
+steer set image --template: {takes: text}
 steer set image -A: {takes: nothing}
 steer set image -R: {takes: nothing}
 steer set image -f: {takes: text, repeatable: true}
@@ -2116,16 +2480,20 @@ steer set image -l: {takes: text}
 steer set image -o: {takes: form}
 steer set image <1>: {takes: text, values: -1, required: true}
 steer set quota: {does: command}
+steer set quota --allow-missing-template-keys: {takes: nothing, default: true}
 steer set quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set quota --field-manager: {takes: text, default: steer-set}
 steer set quota --hard: {takes: text, required: true}
+steer set quota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set quota --output: {takes: form}
 steer set quota --show-managed-fields: {takes: nothing}
+steer set quota --template: {takes: text}
 steer set quota -o: {takes: form}
 steer set quota <1>: {takes: text, required: true}
 steer set resources: {does: command}
 steer set resources --all: {takes: nothing}
 steer set resources --all-namespaces: {takes: nothing}
+steer set resources --allow-missing-template-keys: {takes: nothing, default: true}
 steer set resources --containers: {takes: text, default: '*'}
 steer set resources --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set resources --field-manager: {takes: text, default: steer-set}
@@ -2133,11 +2501,14 @@ steer set resources --field-selector: {takes: text}
 steer set resources --filename: {takes: text, repeatable: true}
 steer set resources --kustomize: {takes: text}
 steer set resources --limits: {takes: text}
+steer set resources --local: {takes: nothing}
+steer set resources --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set resources --output: {takes: form}
 steer set resources --recursive: {takes: nothing}
 steer set resources --requests: {takes: text}
 steer set resources --selector: {takes: text}
 steer set resources --show-managed-fields: {takes: nothing}
+steer set resources --template: {takes: text}
 steer set resources -A: {takes: nothing}
 steer set resources -R: {takes: nothing}
 steer set resources -c: {takes: text, default: '*'}
@@ -2149,15 +2520,20 @@ steer set resources <1>: {takes: text, values: -1}
 steer set selector: {does: command}
 steer set selector --all: {takes: nothing}
 steer set selector --all-namespaces: {takes: nothing}
+steer set selector --allow-missing-template-keys: {takes: nothing, default: true}
 steer set selector --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set selector --field-manager: {takes: text, default: steer-set}
 steer set selector --field-selector: {takes: text}
 steer set selector --filename: {takes: text, repeatable: true}
 steer set selector --kustomize: {takes: text}
+steer set selector --local: {takes: nothing}
+steer set selector --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set selector --output: {takes: form}
 steer set selector --recursive: {takes: nothing}
+steer set selector --resource-version: {takes: text}
 steer set selector --selector: {takes: text}
 steer set selector --show-managed-fields: {takes: nothing}
+steer set selector --template: {takes: text}
 steer set selector -A: {takes: nothing}
 steer set selector -R: {takes: nothing}
 steer set selector -f: {takes: text, repeatable: true}
@@ -2168,15 +2544,19 @@ steer set selector <1>: {takes: text, values: -1, required: true}
 steer set serviceaccount: {does: command}
 steer set serviceaccount --all: {takes: nothing}
 steer set serviceaccount --all-namespaces: {takes: nothing}
+steer set serviceaccount --allow-missing-template-keys: {takes: nothing, default: true}
 steer set serviceaccount --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set serviceaccount --field-manager: {takes: text, default: steer-set}
 steer set serviceaccount --field-selector: {takes: text}
 steer set serviceaccount --filename: {takes: text, repeatable: true}
 steer set serviceaccount --kustomize: {takes: text}
+steer set serviceaccount --local: {takes: nothing}
+steer set serviceaccount --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set serviceaccount --output: {takes: form}
 steer set serviceaccount --recursive: {takes: nothing}
 steer set serviceaccount --selector: {takes: text}
 steer set serviceaccount --show-managed-fields: {takes: nothing}
+steer set serviceaccount --template: {takes: text}
 steer set serviceaccount -A: {takes: nothing}
 steer set serviceaccount -R: {takes: nothing}
 steer set serviceaccount -f: {takes: text, repeatable: true}
@@ -2187,17 +2567,21 @@ steer set serviceaccount <1>: {takes: text, values: -1, required: true}
 steer set subject: {does: command}
 steer set subject --all: {takes: nothing}
 steer set subject --all-namespaces: {takes: nothing}
+steer set subject --allow-missing-template-keys: {takes: nothing, default: true}
 steer set subject --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer set subject --field-manager: {takes: text, default: steer-set}
 steer set subject --field-selector: {takes: text}
 steer set subject --filename: {takes: text, repeatable: true}
 steer set subject --group: {takes: text, repeatable: true}
 steer set subject --kustomize: {takes: text}
+steer set subject --local: {takes: nothing}
+steer set subject --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer set subject --output: {takes: form}
 steer set subject --recursive: {takes: nothing}
 steer set subject --selector: {takes: text}
 steer set subject --serviceaccount: {takes: text, repeatable: true}
 steer set subject --show-managed-fields: {takes: nothing}
+steer set subject --template: {takes: text}
 steer set subject --user: {takes: text, repeatable: true}
 steer set subject -A: {takes: nothing}
 steer set subject -R: {takes: nothing}
@@ -2207,7 +2591,19 @@ steer set subject -l: {takes: text}
 steer set subject -o: {takes: form}
 steer set subject <1>: {takes: text, values: -1}
 steer taint: {does: command}
+steer taint --all: {takes: nothing}
+steer taint --allow-missing-template-keys: {takes: nothing, default: true}
+steer taint --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer taint --field-manager: {takes: text, default: steer-taint}
+steer taint --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer taint --output: {takes: form}
 steer taint --overwrite: {takes: nothing}
+steer taint --selector: {takes: text}
+steer taint --show-managed-fields: {takes: nothing}
+steer taint --template: {takes: text}
+steer taint --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer taint -l: {takes: text}
+steer taint -o: {takes: form}
 steer taint <1>: {takes: text, values: -1, required: true}
 steer test-cluster: {does: command}
 steer test-cluster --filename: {takes: text, repeatable: true}
@@ -2239,32 +2635,40 @@ steer top: {does: group}
 steer top node: {does: command}
 steer top node --no-headers: {takes: nothing}
 steer top node --selector: {takes: text}
+steer top node --show-capacity: {takes: nothing}
 steer top node --sort-by: {takes: choice, choices: [cpu, memory]}
+steer top node --use-protocol-buffers: {takes: nothing}
 steer top node -l: {takes: text}
 steer top node <1>: {takes: text}
 steer top nodes: {does: command}
 steer top nodes --no-headers: {takes: nothing}
 steer top nodes --selector: {takes: text}
+steer top nodes --show-capacity: {takes: nothing}
 steer top nodes --sort-by: {takes: choice, choices: [cpu, memory]}
+steer top nodes --use-protocol-buffers: {takes: nothing}
 steer top nodes -l: {takes: text}
 steer top nodes <1>: {takes: text}
 steer top pod: {does: command}
 steer top pod --all-namespaces: {takes: nothing}
 steer top pod --containers: {takes: nothing}
+steer top pod --field-selector: {takes: text}
 steer top pod --no-headers: {takes: nothing}
 steer top pod --selector: {takes: text}
 steer top pod --sort-by: {takes: choice, choices: [cpu, memory]}
 steer top pod --sum: {takes: nothing}
+steer top pod --use-protocol-buffers: {takes: nothing}
 steer top pod -A: {takes: nothing}
 steer top pod -l: {takes: text}
 steer top pod <1>: {takes: text}
 steer top pods: {does: command}
 steer top pods --all-namespaces: {takes: nothing}
 steer top pods --containers: {takes: nothing}
+steer top pods --field-selector: {takes: text}
 steer top pods --no-headers: {takes: nothing}
 steer top pods --selector: {takes: text}
 steer top pods --sort-by: {takes: choice, choices: [cpu, memory]}
 steer top pods --sum: {takes: nothing}
+steer top pods --use-protocol-buffers: {takes: nothing}
 steer top pods -A: {takes: nothing}
 steer top pods -l: {takes: text}
 steer top pods <1>: {takes: text}
@@ -2280,6 +2684,7 @@ steer ui --port: {takes: integer range}
 steer ui --read-only: {takes: nothing}
 steer ui -o: {takes: choice, choices: [text, json]}
 steer uncordon: {does: command}
+steer uncordon --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer uncordon --selector: {takes: text}
 steer uncordon -l: {takes: text}
 steer uncordon <1>: {takes: text, values: -1}
@@ -2364,18 +2769,24 @@ steer volume trash -o: {takes: choice, choices: [text, json, yaml], default: tex
 steer wait: {does: command}
 steer wait --all: {takes: nothing}
 steer wait --all-namespaces: {takes: nothing}
+steer wait --allow-missing-template-keys: {takes: nothing, default: true}
 steer wait --field-selector: {takes: text}
 steer wait --filename: {takes: text, repeatable: true}
 steer wait --for: {takes: text, required: true}
 steer wait --kustomize: {takes: text}
+steer wait --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer wait --output: {takes: form}
 steer wait --recursive: {takes: nothing}
 steer wait --selector: {takes: text}
+steer wait --show-managed-fields: {takes: nothing}
+steer wait --template: {takes: text}
 steer wait --timeout: {takes: duration, default: 30s}
 steer wait -A: {takes: nothing}
 steer wait -R: {takes: nothing}
 steer wait -f: {takes: text, repeatable: true}
 steer wait -k: {takes: text}
 steer wait -l: {takes: text}
+steer wait -o: {takes: form}
 steer wait <1>: {takes: text, values: -1}
 steer whatif: {does: group}
 steer whatif --output: {takes: choice, choices: [text, json, yaml], default: text}
@@ -2383,18 +2794,22 @@ steer whatif -o: {takes: choice, choices: [text, json, yaml], default: text}
 steer whatif annotate: {does: command}
 steer whatif annotate --all: {takes: nothing}
 steer whatif annotate --all-namespaces: {takes: nothing}
+steer whatif annotate --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif annotate --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif annotate --field-manager: {takes: text, default: steer-annotation}
 steer whatif annotate --field-selector: {takes: text}
 steer whatif annotate --filename: {takes: text, repeatable: true}
 steer whatif annotate --kustomize: {takes: text}
 steer whatif annotate --list: {takes: nothing}
+steer whatif annotate --local: {takes: nothing}
+steer whatif annotate --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif annotate --output: {takes: form}
 steer whatif annotate --overwrite: {takes: nothing}
 steer whatif annotate --recursive: {takes: nothing}
 steer whatif annotate --resource-version: {takes: text}
 steer whatif annotate --selector: {takes: text}
 steer whatif annotate --show-managed-fields: {takes: nothing}
+steer whatif annotate --template: {takes: text}
 steer whatif annotate -A: {takes: nothing}
 steer whatif annotate -R: {takes: nothing}
 steer whatif annotate -f: {takes: text, repeatable: true}
@@ -2403,47 +2818,84 @@ steer whatif annotate -l: {takes: text}
 steer whatif annotate -o: {takes: form}
 steer whatif annotate <1>: {takes: text, values: -1}
 steer whatif apply: {does: group}
+steer whatif apply --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif apply --cascade: {takes: text, default: background}
 steer whatif apply --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif apply --field-manager: {takes: text, default: steer}
 steer whatif apply --filename: {takes: text, repeatable: true}
+steer whatif apply --force: {takes: nothing}
 steer whatif apply --force-conflicts: {takes: nothing}
+steer whatif apply --grace-period: {takes: duration}
 steer whatif apply --kustomize: {takes: text}
+steer whatif apply --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif apply --no-overwrite: {takes: nothing, default: true}
+steer whatif apply --openapi-patch: {takes: nothing}
 steer whatif apply --output: {takes: form}
+steer whatif apply --overwrite: {takes: nothing, default: true}
 steer whatif apply --recursive: {takes: nothing}
 steer whatif apply --selector: {takes: text}
 steer whatif apply --server-side: {takes: nothing}
 steer whatif apply --show-managed-fields: {takes: nothing}
+steer whatif apply --subresource: {takes: choice, choices: [status, scale]}
+steer whatif apply --template: {takes: text}
+steer whatif apply --timeout: {takes: duration}
 steer whatif apply --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer whatif apply --wait: {takes: nothing}
 steer whatif apply -R: {takes: nothing}
 steer whatif apply -f: {takes: text, repeatable: true}
 steer whatif apply -k: {takes: text}
 steer whatif apply -l: {takes: text}
 steer whatif apply -o: {takes: form}
 steer whatif apply edit-last-applied: {does: command}
+steer whatif apply edit-last-applied --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif apply edit-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif apply edit-last-applied --field-manager: {takes: text, default: steer-apply}
+steer whatif apply edit-last-applied --filename: {takes: text, repeatable: true}
+steer whatif apply edit-last-applied --kustomize: {takes: text}
+steer whatif apply edit-last-applied --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif apply edit-last-applied --no-windows-line-endings: {takes: nothing}
 steer whatif apply edit-last-applied --output: {takes: form}
+steer whatif apply edit-last-applied --recursive: {takes: nothing}
 steer whatif apply edit-last-applied --show-managed-fields: {takes: nothing}
+steer whatif apply edit-last-applied --template: {takes: text}
+steer whatif apply edit-last-applied --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer whatif apply edit-last-applied --windows-line-endings: {takes: nothing}
+steer whatif apply edit-last-applied -R: {takes: nothing}
+steer whatif apply edit-last-applied -f: {takes: text, repeatable: true}
+steer whatif apply edit-last-applied -k: {takes: text}
 steer whatif apply edit-last-applied -o: {takes: form}
-steer whatif apply edit-last-applied <1>: {takes: text, values: -1, required: true}
+steer whatif apply edit-last-applied <1>: {takes: text, values: -1}
 steer whatif apply set-last-applied: {does: command}
+steer whatif apply set-last-applied --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif apply set-last-applied --create-annotation: {takes: nothing}
 steer whatif apply set-last-applied --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif apply set-last-applied --field-manager: {takes: text, default: steer-apply}
 steer whatif apply set-last-applied --filename: {takes: text, repeatable: true}
 steer whatif apply set-last-applied --kustomize: {takes: text}
+steer whatif apply set-last-applied --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif apply set-last-applied --output: {takes: form}
 steer whatif apply set-last-applied --recursive: {takes: nothing}
 steer whatif apply set-last-applied --show-managed-fields: {takes: nothing}
+steer whatif apply set-last-applied --template: {takes: text}
 steer whatif apply set-last-applied -R: {takes: nothing}
 steer whatif apply set-last-applied -f: {takes: text, repeatable: true}
 steer whatif apply set-last-applied -k: {takes: text}
 steer whatif apply set-last-applied -o: {takes: form}
 steer whatif apply view-last-applied: {does: command}
+steer whatif apply view-last-applied --all: {takes: nothing}
+steer whatif apply view-last-applied --filename: {takes: text, repeatable: true}
+steer whatif apply view-last-applied --kustomize: {takes: text}
 steer whatif apply view-last-applied --output: {takes: choice, choices: [json, yaml], default: yaml}
+steer whatif apply view-last-applied --recursive: {takes: nothing}
+steer whatif apply view-last-applied --selector: {takes: text}
+steer whatif apply view-last-applied -R: {takes: nothing}
+steer whatif apply view-last-applied -f: {takes: text, repeatable: true}
+steer whatif apply view-last-applied -k: {takes: text}
+steer whatif apply view-last-applied -l: {takes: text}
 steer whatif apply view-last-applied -o: {takes: choice, choices: [json, yaml], default: yaml}
-steer whatif apply view-last-applied <1>: {takes: text, values: -1, required: true}
+steer whatif apply view-last-applied <1>: {takes: text, values: -1}
 steer whatif autoscale: {does: command}
+steer whatif autoscale --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif autoscale --cpu: {takes: text}
 steer whatif autoscale --cpu-percent: {takes: integer, default: -1}
 steer whatif autoscale --dry-run: {takes: choice, choices: [none, server, client], default: none}
@@ -2454,279 +2906,378 @@ steer whatif autoscale --max: {takes: integer range, required: true}
 steer whatif autoscale --memory: {takes: text}
 steer whatif autoscale --min: {takes: integer, default: -1}
 steer whatif autoscale --name: {takes: text}
+steer whatif autoscale --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif autoscale --output: {takes: form}
 steer whatif autoscale --recursive: {takes: nothing}
 steer whatif autoscale --save-config: {takes: nothing}
 steer whatif autoscale --show-managed-fields: {takes: nothing}
+steer whatif autoscale --template: {takes: text}
 steer whatif autoscale -R: {takes: nothing}
 steer whatif autoscale -f: {takes: text, repeatable: true}
 steer whatif autoscale -k: {takes: text}
 steer whatif autoscale -o: {takes: form}
 steer whatif autoscale <1>: {takes: text, values: -1}
 steer whatif cordon: {does: command}
+steer whatif cordon --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif cordon --selector: {takes: text}
 steer whatif cordon -l: {takes: text}
 steer whatif cordon <1>: {takes: text, values: -1}
 steer whatif create: {does: group}
+steer whatif create --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create --edit: {takes: nothing}
 steer whatif create --field-manager: {takes: text, default: steer-create}
 steer whatif create --filename: {takes: text, repeatable: true}
 steer whatif create --kustomize: {takes: text}
+steer whatif create --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif create --no-windows-line-endings: {takes: nothing}
 steer whatif create --output: {takes: form}
 steer whatif create --recursive: {takes: nothing}
 steer whatif create --save-config: {takes: nothing}
+steer whatif create --selector: {takes: text}
 steer whatif create --show-managed-fields: {takes: nothing}
+steer whatif create --template: {takes: text}
 steer whatif create --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer whatif create --windows-line-endings: {takes: nothing}
 steer whatif create -R: {takes: nothing}
 steer whatif create -f: {takes: text, repeatable: true}
 steer whatif create -k: {takes: text}
+steer whatif create -l: {takes: text}
 steer whatif create -o: {takes: form}
 steer whatif create cj: {does: command}
+steer whatif create cj --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cj --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create cj --field-manager: {takes: text, default: steer-create}
 steer whatif create cj --image: {takes: text, required: true}
+steer whatif create cj --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cj --output: {takes: form}
 steer whatif create cj --restart: {takes: text, default: OnFailure}
 steer whatif create cj --save-config: {takes: nothing}
 steer whatif create cj --schedule: {takes: text, required: true}
 steer whatif create cj --show-managed-fields: {takes: nothing}
+steer whatif create cj --template: {takes: text}
+steer whatif create cj --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create cj -o: {takes: form}
 steer whatif create cj <1>: {takes: text, values: -1}
 steer whatif create clusterrole: {does: command}
 steer whatif create clusterrole --aggregation-rule: {takes: text}
+steer whatif create clusterrole --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create clusterrole --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create clusterrole --field-manager: {takes: text, default: steer-create}
+steer whatif create clusterrole --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create clusterrole --non-resource-url: {takes: text, repeatable: true}
 steer whatif create clusterrole --output: {takes: form}
 steer whatif create clusterrole --resource: {takes: text, repeatable: true}
 steer whatif create clusterrole --resource-name: {takes: text, repeatable: true}
 steer whatif create clusterrole --save-config: {takes: nothing}
 steer whatif create clusterrole --show-managed-fields: {takes: nothing}
+steer whatif create clusterrole --template: {takes: text}
+steer whatif create clusterrole --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create clusterrole --verb: {takes: text, repeatable: true}
 steer whatif create clusterrole -o: {takes: form}
 steer whatif create clusterrole <1>: {takes: text, values: -1}
 steer whatif create clusterrolebinding: {does: command}
+steer whatif create clusterrolebinding --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create clusterrolebinding --clusterrole: {takes: text, required: true}
 steer whatif create clusterrolebinding --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create clusterrolebinding --field-manager: {takes: text, default: steer-create}
 steer whatif create clusterrolebinding --group: {takes: text, repeatable: true}
+steer whatif create clusterrolebinding --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create clusterrolebinding --output: {takes: form}
 steer whatif create clusterrolebinding --save-config: {takes: nothing}
 steer whatif create clusterrolebinding --serviceaccount: {takes: text, repeatable: true}
 steer whatif create clusterrolebinding --show-managed-fields: {takes: nothing}
+steer whatif create clusterrolebinding --template: {takes: text}
 steer whatif create clusterrolebinding --user: {takes: text, repeatable: true}
+steer whatif create clusterrolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create clusterrolebinding -o: {takes: form}
 steer whatif create clusterrolebinding <1>: {takes: text, values: -1}
 steer whatif create cm: {does: command}
+steer whatif create cm --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cm --append-hash: {takes: nothing}
 steer whatif create cm --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create cm --field-manager: {takes: text, default: steer-create}
 steer whatif create cm --from-env-file: {takes: text, repeatable: true}
 steer whatif create cm --from-file: {takes: text, repeatable: true}
 steer whatif create cm --from-literal: {takes: text, repeatable: true}
+steer whatif create cm --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cm --output: {takes: form}
 steer whatif create cm --save-config: {takes: nothing}
 steer whatif create cm --show-managed-fields: {takes: nothing}
+steer whatif create cm --template: {takes: text}
+steer whatif create cm --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create cm -o: {takes: form}
 steer whatif create cm <1>: {takes: text, values: -1}
 steer whatif create configmap: {does: command}
+steer whatif create configmap --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create configmap --append-hash: {takes: nothing}
 steer whatif create configmap --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create configmap --field-manager: {takes: text, default: steer-create}
 steer whatif create configmap --from-env-file: {takes: text, repeatable: true}
 steer whatif create configmap --from-file: {takes: text, repeatable: true}
 steer whatif create configmap --from-literal: {takes: text, repeatable: true}
+steer whatif create configmap --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create configmap --output: {takes: form}
 steer whatif create configmap --save-config: {takes: nothing}
 steer whatif create configmap --show-managed-fields: {takes: nothing}
+steer whatif create configmap --template: {takes: text}
+steer whatif create configmap --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create configmap -o: {takes: form}
 steer whatif create configmap <1>: {takes: text, values: -1}
 steer whatif create cronjob: {does: command}
+steer whatif create cronjob --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cronjob --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create cronjob --field-manager: {takes: text, default: steer-create}
 steer whatif create cronjob --image: {takes: text, required: true}
+steer whatif create cronjob --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create cronjob --output: {takes: form}
 steer whatif create cronjob --restart: {takes: text, default: OnFailure}
 steer whatif create cronjob --save-config: {takes: nothing}
 steer whatif create cronjob --schedule: {takes: text, required: true}
 steer whatif create cronjob --show-managed-fields: {takes: nothing}
+steer whatif create cronjob --template: {takes: text}
+steer whatif create cronjob --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create cronjob -o: {takes: form}
 steer whatif create cronjob <1>: {takes: text, values: -1}
 steer whatif create deploy: {does: command}
+steer whatif create deploy --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create deploy --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create deploy --field-manager: {takes: text, default: steer-create}
 steer whatif create deploy --image: {takes: text, repeatable: true, required: true}
+steer whatif create deploy --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create deploy --output: {takes: form}
 steer whatif create deploy --port: {takes: integer, default: -1}
 steer whatif create deploy --replicas: {takes: integer, default: 1}
 steer whatif create deploy --save-config: {takes: nothing}
 steer whatif create deploy --show-managed-fields: {takes: nothing}
+steer whatif create deploy --template: {takes: text}
+steer whatif create deploy --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create deploy -o: {takes: form}
 steer whatif create deploy -r: {takes: integer, default: 1}
 steer whatif create deploy <1>: {takes: text, values: -1}
 steer whatif create deployment: {does: command}
+steer whatif create deployment --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create deployment --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create deployment --field-manager: {takes: text, default: steer-create}
 steer whatif create deployment --image: {takes: text, repeatable: true, required: true}
+steer whatif create deployment --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create deployment --output: {takes: form}
 steer whatif create deployment --port: {takes: integer, default: -1}
 steer whatif create deployment --replicas: {takes: integer, default: 1}
 steer whatif create deployment --save-config: {takes: nothing}
 steer whatif create deployment --show-managed-fields: {takes: nothing}
+steer whatif create deployment --template: {takes: text}
+steer whatif create deployment --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create deployment -o: {takes: form}
 steer whatif create deployment -r: {takes: integer, default: 1}
 steer whatif create deployment <1>: {takes: text, values: -1}
 steer whatif create ing: {does: command}
+steer whatif create ing --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ing --annotation: {takes: text, repeatable: true}
 steer whatif create ing --class: {takes: text}
 steer whatif create ing --default-backend: {takes: text}
 steer whatif create ing --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create ing --field-manager: {takes: text, default: steer-create}
+steer whatif create ing --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ing --output: {takes: form}
 steer whatif create ing --rule: {takes: text, repeatable: true}
 steer whatif create ing --save-config: {takes: nothing}
 steer whatif create ing --show-managed-fields: {takes: nothing}
+steer whatif create ing --template: {takes: text}
+steer whatif create ing --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create ing -o: {takes: form}
 steer whatif create ing <1>: {takes: text, values: -1}
 steer whatif create ingress: {does: command}
+steer whatif create ingress --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ingress --annotation: {takes: text, repeatable: true}
 steer whatif create ingress --class: {takes: text}
 steer whatif create ingress --default-backend: {takes: text}
 steer whatif create ingress --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create ingress --field-manager: {takes: text, default: steer-create}
+steer whatif create ingress --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ingress --output: {takes: form}
 steer whatif create ingress --rule: {takes: text, repeatable: true}
 steer whatif create ingress --save-config: {takes: nothing}
 steer whatif create ingress --show-managed-fields: {takes: nothing}
+steer whatif create ingress --template: {takes: text}
+steer whatif create ingress --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create ingress -o: {takes: form}
 steer whatif create ingress <1>: {takes: text, values: -1}
 steer whatif create job: {does: command}
+steer whatif create job --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create job --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create job --field-manager: {takes: text, default: steer-create}
 steer whatif create job --from: {takes: text}
 steer whatif create job --image: {takes: text}
+steer whatif create job --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create job --output: {takes: form}
 steer whatif create job --save-config: {takes: nothing}
 steer whatif create job --show-managed-fields: {takes: nothing}
+steer whatif create job --template: {takes: text}
+steer whatif create job --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create job -o: {takes: form}
 steer whatif create job <1>: {takes: text, values: -1}
 steer whatif create namespace: {does: command}
+steer whatif create namespace --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create namespace --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create namespace --field-manager: {takes: text, default: steer-create}
+steer whatif create namespace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create namespace --output: {takes: form}
 steer whatif create namespace --save-config: {takes: nothing}
 steer whatif create namespace --show-managed-fields: {takes: nothing}
+steer whatif create namespace --template: {takes: text}
+steer whatif create namespace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create namespace -o: {takes: form}
 steer whatif create namespace <1>: {takes: text, values: -1}
 steer whatif create ns: {does: command}
+steer whatif create ns --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ns --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create ns --field-manager: {takes: text, default: steer-create}
+steer whatif create ns --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create ns --output: {takes: form}
 steer whatif create ns --save-config: {takes: nothing}
 steer whatif create ns --show-managed-fields: {takes: nothing}
+steer whatif create ns --template: {takes: text}
+steer whatif create ns --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create ns -o: {takes: form}
 steer whatif create ns <1>: {takes: text, values: -1}
 steer whatif create pc: {does: command}
+steer whatif create pc --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create pc --description: {takes: text}
 steer whatif create pc --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create pc --field-manager: {takes: text, default: steer-create}
 steer whatif create pc --global-default: {takes: nothing}
+steer whatif create pc --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create pc --output: {takes: form}
 steer whatif create pc --preemption-policy: {takes: text, default: PreemptLowerPriority}
 steer whatif create pc --save-config: {takes: nothing}
 steer whatif create pc --show-managed-fields: {takes: nothing}
+steer whatif create pc --template: {takes: text}
+steer whatif create pc --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create pc --value: {takes: integer}
 steer whatif create pc -o: {takes: form}
 steer whatif create pc <1>: {takes: text, values: -1}
 steer whatif create pdb: {does: command}
+steer whatif create pdb --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create pdb --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create pdb --field-manager: {takes: text, default: steer-create}
 steer whatif create pdb --max-unavailable: {takes: text}
 steer whatif create pdb --min-available: {takes: text}
+steer whatif create pdb --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create pdb --output: {takes: form}
 steer whatif create pdb --save-config: {takes: nothing}
 steer whatif create pdb --selector: {takes: text}
 steer whatif create pdb --show-managed-fields: {takes: nothing}
+steer whatif create pdb --template: {takes: text}
+steer whatif create pdb --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create pdb -o: {takes: form}
 steer whatif create pdb <1>: {takes: text, values: -1}
 steer whatif create poddisruptionbudget: {does: command}
+steer whatif create poddisruptionbudget --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create poddisruptionbudget --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create poddisruptionbudget --field-manager: {takes: text, default: steer-create}
 steer whatif create poddisruptionbudget --max-unavailable: {takes: text}
 steer whatif create poddisruptionbudget --min-available: {takes: text}
+steer whatif create poddisruptionbudget --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create poddisruptionbudget --output: {takes: form}
 steer whatif create poddisruptionbudget --save-config: {takes: nothing}
 steer whatif create poddisruptionbudget --selector: {takes: text}
 steer whatif create poddisruptionbudget --show-managed-fields: {takes: nothing}
+steer whatif create poddisruptionbudget --template: {takes: text}
+steer whatif create poddisruptionbudget --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create poddisruptionbudget -o: {takes: form}
 steer whatif create poddisruptionbudget <1>: {takes: text, values: -1}
 steer whatif create priorityclass: {does: command}
+steer whatif create priorityclass --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create priorityclass --description: {takes: text}
 steer whatif create priorityclass --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create priorityclass --field-manager: {takes: text, default: steer-create}
 steer whatif create priorityclass --global-default: {takes: nothing}
+steer whatif create priorityclass --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create priorityclass --output: {takes: form}
 steer whatif create priorityclass --preemption-policy: {takes: text, default: PreemptLowerPriority}
 steer whatif create priorityclass --save-config: {takes: nothing}
 steer whatif create priorityclass --show-managed-fields: {takes: nothing}
+steer whatif create priorityclass --template: {takes: text}
+steer whatif create priorityclass --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create priorityclass --value: {takes: integer}
 steer whatif create priorityclass -o: {takes: form}
 steer whatif create priorityclass <1>: {takes: text, values: -1}
 steer whatif create quota: {does: command}
+steer whatif create quota --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create quota --field-manager: {takes: text, default: steer-create}
 steer whatif create quota --hard: {takes: text}
+steer whatif create quota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create quota --output: {takes: form}
 steer whatif create quota --save-config: {takes: nothing}
 steer whatif create quota --scopes: {takes: text, repeatable: true}
 steer whatif create quota --show-managed-fields: {takes: nothing}
+steer whatif create quota --template: {takes: text}
+steer whatif create quota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create quota -o: {takes: form}
 steer whatif create quota <1>: {takes: text, values: -1}
 steer whatif create resourcequota: {does: command}
+steer whatif create resourcequota --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create resourcequota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create resourcequota --field-manager: {takes: text, default: steer-create}
 steer whatif create resourcequota --hard: {takes: text}
+steer whatif create resourcequota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create resourcequota --output: {takes: form}
 steer whatif create resourcequota --save-config: {takes: nothing}
 steer whatif create resourcequota --scopes: {takes: text, repeatable: true}
 steer whatif create resourcequota --show-managed-fields: {takes: nothing}
+steer whatif create resourcequota --template: {takes: text}
+steer whatif create resourcequota --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create resourcequota -o: {takes: form}
 steer whatif create resourcequota <1>: {takes: text, values: -1}
 steer whatif create role: {does: command}
+steer whatif create role --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create role --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create role --field-manager: {takes: text, default: steer-create}
+steer whatif create role --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create role --output: {takes: form}
 steer whatif create role --resource: {takes: text, repeatable: true}
 steer whatif create role --resource-name: {takes: text, repeatable: true}
 steer whatif create role --save-config: {takes: nothing}
 steer whatif create role --show-managed-fields: {takes: nothing}
+steer whatif create role --template: {takes: text}
+steer whatif create role --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create role --verb: {takes: text, repeatable: true}
 steer whatif create role -o: {takes: form}
 steer whatif create role <1>: {takes: text, values: -1}
 steer whatif create rolebinding: {does: command}
+steer whatif create rolebinding --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create rolebinding --clusterrole: {takes: text}
 steer whatif create rolebinding --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create rolebinding --field-manager: {takes: text, default: steer-create}
 steer whatif create rolebinding --group: {takes: text, repeatable: true}
+steer whatif create rolebinding --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create rolebinding --output: {takes: form}
 steer whatif create rolebinding --role: {takes: text}
 steer whatif create rolebinding --save-config: {takes: nothing}
 steer whatif create rolebinding --serviceaccount: {takes: text, repeatable: true}
 steer whatif create rolebinding --show-managed-fields: {takes: nothing}
+steer whatif create rolebinding --template: {takes: text}
 steer whatif create rolebinding --user: {takes: text, repeatable: true}
+steer whatif create rolebinding --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create rolebinding -o: {takes: form}
 steer whatif create rolebinding <1>: {takes: text, values: -1}
 steer whatif create sa: {does: command}
+steer whatif create sa --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create sa --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create sa --field-manager: {takes: text, default: steer-create}
+steer whatif create sa --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create sa --output: {takes: form}
 steer whatif create sa --save-config: {takes: nothing}
 steer whatif create sa --show-managed-fields: {takes: nothing}
+steer whatif create sa --template: {takes: text}
+steer whatif create sa --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create sa -o: {takes: form}
 steer whatif create sa <1>: {takes: text, values: -1}
 steer whatif create secret: {does: group}
 steer whatif create secret docker-registry: {does: command}
+steer whatif create secret docker-registry --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret docker-registry --append-hash: {takes: nothing}
 steer whatif create secret docker-registry --docker-email: {takes: text}
 steer whatif create secret docker-registry --docker-password: {takes: text}
@@ -2735,135 +3286,187 @@ steer whatif create secret docker-registry --docker-username: {takes: text}
 steer whatif create secret docker-registry --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create secret docker-registry --field-manager: {takes: text, default: steer-create}
 steer whatif create secret docker-registry --from-file: {takes: text, repeatable: true}
+steer whatif create secret docker-registry --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret docker-registry --output: {takes: form}
 steer whatif create secret docker-registry --save-config: {takes: nothing}
 steer whatif create secret docker-registry --show-managed-fields: {takes: nothing}
+steer whatif create secret docker-registry --template: {takes: text}
+steer whatif create secret docker-registry --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create secret docker-registry -o: {takes: form}
 steer whatif create secret docker-registry <1>: {takes: text, values: -1}
 steer whatif create secret generic: {does: command}
+steer whatif create secret generic --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret generic --append-hash: {takes: nothing}
 steer whatif create secret generic --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create secret generic --field-manager: {takes: text, default: steer-create}
 steer whatif create secret generic --from-env-file: {takes: text, repeatable: true}
 steer whatif create secret generic --from-file: {takes: text, repeatable: true}
 steer whatif create secret generic --from-literal: {takes: text, repeatable: true}
+steer whatif create secret generic --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret generic --output: {takes: form}
 steer whatif create secret generic --save-config: {takes: nothing}
 steer whatif create secret generic --show-managed-fields: {takes: nothing}
+steer whatif create secret generic --template: {takes: text}
 steer whatif create secret generic --type: {takes: text}
+steer whatif create secret generic --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create secret generic -o: {takes: form}
 steer whatif create secret generic <1>: {takes: text, values: -1}
 steer whatif create secret tls: {does: command}
+steer whatif create secret tls --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret tls --append-hash: {takes: nothing}
 steer whatif create secret tls --cert: {takes: text}
 steer whatif create secret tls --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create secret tls --field-manager: {takes: text, default: steer-create}
 steer whatif create secret tls --key: {takes: text}
+steer whatif create secret tls --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create secret tls --output: {takes: form}
 steer whatif create secret tls --save-config: {takes: nothing}
 steer whatif create secret tls --show-managed-fields: {takes: nothing}
+steer whatif create secret tls --template: {takes: text}
+steer whatif create secret tls --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create secret tls -o: {takes: form}
 steer whatif create secret tls <1>: {takes: text, values: -1}
 steer whatif create service: {does: group}
 steer whatif create service clusterip: {does: command}
+steer whatif create service clusterip --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service clusterip --clusterip: {takes: text}
 steer whatif create service clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create service clusterip --field-manager: {takes: text, default: steer-create}
+steer whatif create service clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service clusterip --output: {takes: form}
 steer whatif create service clusterip --save-config: {takes: nothing}
 steer whatif create service clusterip --show-managed-fields: {takes: nothing}
 steer whatif create service clusterip --tcp: {takes: text, repeatable: true}
+steer whatif create service clusterip --template: {takes: text}
+steer whatif create service clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create service clusterip -o: {takes: form}
 steer whatif create service clusterip <1>: {takes: text, values: -1}
 steer whatif create service externalname: {does: command}
+steer whatif create service externalname --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create service externalname --external-name: {takes: text, required: true}
 steer whatif create service externalname --field-manager: {takes: text, default: steer-create}
+steer whatif create service externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service externalname --output: {takes: form}
 steer whatif create service externalname --save-config: {takes: nothing}
 steer whatif create service externalname --show-managed-fields: {takes: nothing}
 steer whatif create service externalname --tcp: {takes: text, repeatable: true}
+steer whatif create service externalname --template: {takes: text}
+steer whatif create service externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create service externalname -o: {takes: form}
 steer whatif create service externalname <1>: {takes: text, values: -1}
 steer whatif create service loadbalancer: {does: command}
+steer whatif create service loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create service loadbalancer --field-manager: {takes: text, default: steer-create}
+steer whatif create service loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service loadbalancer --output: {takes: form}
 steer whatif create service loadbalancer --save-config: {takes: nothing}
 steer whatif create service loadbalancer --show-managed-fields: {takes: nothing}
 steer whatif create service loadbalancer --tcp: {takes: text, repeatable: true}
+steer whatif create service loadbalancer --template: {takes: text}
+steer whatif create service loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create service loadbalancer -o: {takes: form}
 steer whatif create service loadbalancer <1>: {takes: text, values: -1}
 steer whatif create service nodeport: {does: command}
+steer whatif create service nodeport --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create service nodeport --field-manager: {takes: text, default: steer-create}
+steer whatif create service nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create service nodeport --node-port: {takes: integer}
 steer whatif create service nodeport --output: {takes: form}
 steer whatif create service nodeport --save-config: {takes: nothing}
 steer whatif create service nodeport --show-managed-fields: {takes: nothing}
 steer whatif create service nodeport --tcp: {takes: text, repeatable: true}
+steer whatif create service nodeport --template: {takes: text}
+steer whatif create service nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create service nodeport -o: {takes: form}
 steer whatif create service nodeport <1>: {takes: text, values: -1}
 steer whatif create serviceaccount: {does: command}
+steer whatif create serviceaccount --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create serviceaccount --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create serviceaccount --field-manager: {takes: text, default: steer-create}
+steer whatif create serviceaccount --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create serviceaccount --output: {takes: form}
 steer whatif create serviceaccount --save-config: {takes: nothing}
 steer whatif create serviceaccount --show-managed-fields: {takes: nothing}
+steer whatif create serviceaccount --template: {takes: text}
+steer whatif create serviceaccount --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create serviceaccount -o: {takes: form}
 steer whatif create serviceaccount <1>: {takes: text, values: -1}
 steer whatif create svc: {does: group}
 steer whatif create svc clusterip: {does: command}
+steer whatif create svc clusterip --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc clusterip --clusterip: {takes: text}
 steer whatif create svc clusterip --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create svc clusterip --field-manager: {takes: text, default: steer-create}
+steer whatif create svc clusterip --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc clusterip --output: {takes: form}
 steer whatif create svc clusterip --save-config: {takes: nothing}
 steer whatif create svc clusterip --show-managed-fields: {takes: nothing}
 steer whatif create svc clusterip --tcp: {takes: text, repeatable: true}
+steer whatif create svc clusterip --template: {takes: text}
+steer whatif create svc clusterip --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create svc clusterip -o: {takes: form}
 steer whatif create svc clusterip <1>: {takes: text, values: -1}
 steer whatif create svc externalname: {does: command}
+steer whatif create svc externalname --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc externalname --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create svc externalname --external-name: {takes: text, required: true}
 steer whatif create svc externalname --field-manager: {takes: text, default: steer-create}
+steer whatif create svc externalname --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc externalname --output: {takes: form}
 steer whatif create svc externalname --save-config: {takes: nothing}
 steer whatif create svc externalname --show-managed-fields: {takes: nothing}
 steer whatif create svc externalname --tcp: {takes: text, repeatable: true}
+steer whatif create svc externalname --template: {takes: text}
+steer whatif create svc externalname --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create svc externalname -o: {takes: form}
 steer whatif create svc externalname <1>: {takes: text, values: -1}
 steer whatif create svc loadbalancer: {does: command}
+steer whatif create svc loadbalancer --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc loadbalancer --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create svc loadbalancer --field-manager: {takes: text, default: steer-create}
+steer whatif create svc loadbalancer --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc loadbalancer --output: {takes: form}
 steer whatif create svc loadbalancer --save-config: {takes: nothing}
 steer whatif create svc loadbalancer --show-managed-fields: {takes: nothing}
 steer whatif create svc loadbalancer --tcp: {takes: text, repeatable: true}
+steer whatif create svc loadbalancer --template: {takes: text}
+steer whatif create svc loadbalancer --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create svc loadbalancer -o: {takes: form}
 steer whatif create svc loadbalancer <1>: {takes: text, values: -1}
 steer whatif create svc nodeport: {does: command}
+steer whatif create svc nodeport --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc nodeport --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif create svc nodeport --field-manager: {takes: text, default: steer-create}
+steer whatif create svc nodeport --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create svc nodeport --node-port: {takes: integer}
 steer whatif create svc nodeport --output: {takes: form}
 steer whatif create svc nodeport --save-config: {takes: nothing}
 steer whatif create svc nodeport --show-managed-fields: {takes: nothing}
 steer whatif create svc nodeport --tcp: {takes: text, repeatable: true}
+steer whatif create svc nodeport --template: {takes: text}
+steer whatif create svc nodeport --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
 steer whatif create svc nodeport -o: {takes: form}
 steer whatif create svc nodeport <1>: {takes: text, values: -1}
 steer whatif create token: {does: command}
+steer whatif create token --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create token --audience: {takes: text, repeatable: true}
 steer whatif create token --bound-object-kind: {takes: text}
 steer whatif create token --bound-object-name: {takes: text}
 steer whatif create token --bound-object-uid: {takes: text}
 steer whatif create token --duration: {takes: duration}
+steer whatif create token --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif create token --output: {takes: form}
+steer whatif create token --show-managed-fields: {takes: nothing}
+steer whatif create token --template: {takes: text}
 steer whatif create token -o: {takes: form}
 steer whatif create token <1>: {takes: text, values: -1}
 steer whatif delete: {does: command}
 steer whatif delete --all: {takes: nothing}
 steer whatif delete --all-namespaces: {takes: nothing}
+steer whatif delete --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif delete --cascade: {takes: text, default: background}
 steer whatif delete --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif delete --field-selector: {takes: text}
@@ -2871,33 +3474,41 @@ steer whatif delete --filename: {takes: text, repeatable: true}
 steer whatif delete --force: {takes: nothing}
 steer whatif delete --grace-period: {takes: duration}
 steer whatif delete --ignore-not-found: {takes: nothing}
+steer whatif delete --interactive: {takes: nothing}
 steer whatif delete --kustomize: {takes: text}
+steer whatif delete --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif delete --no-wait: {takes: nothing, default: true}
 steer whatif delete --now: {takes: nothing}
 steer whatif delete --output: {takes: form}
 steer whatif delete --recursive: {takes: nothing}
 steer whatif delete --selector: {takes: text}
+steer whatif delete --template: {takes: text}
 steer whatif delete --timeout: {takes: duration}
 steer whatif delete --wait: {takes: nothing, default: true}
 steer whatif delete -A: {takes: nothing}
 steer whatif delete -R: {takes: nothing}
 steer whatif delete -f: {takes: text, repeatable: true}
+steer whatif delete -i: {takes: nothing}
 steer whatif delete -k: {takes: text}
 steer whatif delete -l: {takes: text}
 steer whatif delete -o: {takes: form}
 steer whatif delete <1>: {takes: text, values: -1}
 steer whatif drain: {does: command}
+steer whatif drain --chunk-size: {takes: text}
 steer whatif drain --delete-emptydir-data: {takes: nothing}
+steer whatif drain --disable-eviction: {takes: nothing}
 steer whatif drain --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif drain --force: {takes: nothing}
 steer whatif drain --grace-period: {takes: duration, default: -1}
 steer whatif drain --ignore-daemonsets: {takes: nothing}
 steer whatif drain --pod-selector: {takes: text}
 steer whatif drain --selector: {takes: text}
+steer whatif drain --skip-wait-for-delete-timeout: {takes: duration}
 steer whatif drain --timeout: {takes: duration}
 steer whatif drain -l: {takes: text}
 steer whatif drain <1>: {takes: text, values: -1}
 steer whatif expose: {does: command}
+steer whatif expose --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif expose --cluster-ip: {takes: text}
 steer whatif expose --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif expose --external-ip: {takes: text}
@@ -2907,6 +3518,7 @@ steer whatif expose --kustomize: {takes: text}
 steer whatif expose --labels: {takes: text}
 steer whatif expose --load-balancer-ip: {takes: text}
 steer whatif expose --name: {takes: text}
+steer whatif expose --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif expose --output: {takes: form}
 steer whatif expose --overrides: {takes: text}
 steer whatif expose --port: {takes: text}
@@ -2917,6 +3529,7 @@ steer whatif expose --selector: {takes: text}
 steer whatif expose --session-affinity: {takes: text}
 steer whatif expose --show-managed-fields: {takes: nothing}
 steer whatif expose --target-port: {takes: text}
+steer whatif expose --template: {takes: text}
 steer whatif expose --type: {takes: text}
 steer whatif expose -R: {takes: nothing}
 steer whatif expose -f: {takes: text, repeatable: true}
@@ -2929,18 +3542,22 @@ steer whatif kill-node <1>: {takes: text, values: -1, required: true}
 steer whatif label: {does: command}
 steer whatif label --all: {takes: nothing}
 steer whatif label --all-namespaces: {takes: nothing}
+steer whatif label --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif label --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif label --field-manager: {takes: text, default: steer-label}
 steer whatif label --field-selector: {takes: text}
 steer whatif label --filename: {takes: text, repeatable: true}
 steer whatif label --kustomize: {takes: text}
 steer whatif label --list: {takes: nothing}
+steer whatif label --local: {takes: nothing}
+steer whatif label --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif label --output: {takes: form}
 steer whatif label --overwrite: {takes: nothing}
 steer whatif label --recursive: {takes: nothing}
 steer whatif label --resource-version: {takes: text}
 steer whatif label --selector: {takes: text}
 steer whatif label --show-managed-fields: {takes: nothing}
+steer whatif label --template: {takes: text}
 steer whatif label -A: {takes: nothing}
 steer whatif label -R: {takes: nothing}
 steer whatif label -f: {takes: text, repeatable: true}
@@ -2949,16 +3566,19 @@ steer whatif label -l: {takes: text}
 steer whatif label -o: {takes: form}
 steer whatif label <1>: {takes: text, values: -1}
 steer whatif patch: {does: command}
+steer whatif patch --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif patch --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif patch --field-manager: {takes: text, default: steer-patch}
 steer whatif patch --filename: {takes: text, repeatable: true}
 steer whatif patch --kustomize: {takes: text}
+steer whatif patch --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif patch --output: {takes: form}
 steer whatif patch --patch: {takes: text}
 steer whatif patch --patch-file: {takes: filename}
 steer whatif patch --recursive: {takes: nothing}
 steer whatif patch --show-managed-fields: {takes: nothing}
 steer whatif patch --subresource: {takes: text}
+steer whatif patch --template: {takes: text}
 steer whatif patch --type: {takes: text, default: strategic}
 steer whatif patch -R: {takes: nothing}
 steer whatif patch -f: {takes: text, repeatable: true}
@@ -2967,6 +3587,7 @@ steer whatif patch -o: {takes: form}
 steer whatif patch -p: {takes: text}
 steer whatif patch <1>: {takes: text, values: -1}
 steer whatif replace: {does: command}
+steer whatif replace --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif replace --cascade: {takes: text, default: background}
 steer whatif replace --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif replace --field-manager: {takes: text, default: steer-replace}
@@ -2974,13 +3595,16 @@ steer whatif replace --filename: {takes: text, repeatable: true}
 steer whatif replace --force: {takes: nothing}
 steer whatif replace --grace-period: {takes: duration}
 steer whatif replace --kustomize: {takes: text}
+steer whatif replace --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif replace --output: {takes: form}
 steer whatif replace --recursive: {takes: nothing}
 steer whatif replace --save-config: {takes: nothing}
 steer whatif replace --show-managed-fields: {takes: nothing}
 steer whatif replace --subresource: {takes: choice, choices: [status, scale]}
+steer whatif replace --template: {takes: text}
 steer whatif replace --timeout: {takes: duration}
 steer whatif replace --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer whatif replace --wait: {takes: nothing}
 steer whatif replace -R: {takes: nothing}
 steer whatif replace -f: {takes: text, repeatable: true}
 steer whatif replace -k: {takes: text}
@@ -2989,59 +3613,89 @@ steer whatif rollout: {does: group}
 steer whatif rollout history: {does: command}
 steer whatif rollout history --all: {takes: nothing}
 steer whatif rollout history --all-namespaces: {takes: nothing}
+steer whatif rollout history --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif rollout history --field-selector: {takes: text}
 steer whatif rollout history --filename: {takes: text, repeatable: true}
 steer whatif rollout history --kustomize: {takes: text}
+steer whatif rollout history --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout history --output: {takes: form}
 steer whatif rollout history --recursive: {takes: nothing}
 steer whatif rollout history --revision: {takes: integer}
 steer whatif rollout history --selector: {takes: text}
+steer whatif rollout history --show-managed-fields: {takes: nothing}
+steer whatif rollout history --template: {takes: text}
 steer whatif rollout history -A: {takes: nothing}
 steer whatif rollout history -R: {takes: nothing}
 steer whatif rollout history -f: {takes: text, repeatable: true}
 steer whatif rollout history -k: {takes: text}
 steer whatif rollout history -l: {takes: text}
+steer whatif rollout history -o: {takes: form}
 steer whatif rollout history <1>: {takes: text, values: -1}
 steer whatif rollout pause: {does: command}
 steer whatif rollout pause --all: {takes: nothing}
 steer whatif rollout pause --all-namespaces: {takes: nothing}
+steer whatif rollout pause --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout pause --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer whatif rollout pause --field-manager: {takes: text, default: steer-rollout}
 steer whatif rollout pause --field-selector: {takes: text}
 steer whatif rollout pause --filename: {takes: text, repeatable: true}
 steer whatif rollout pause --kustomize: {takes: text}
+steer whatif rollout pause --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout pause --output: {takes: form}
 steer whatif rollout pause --recursive: {takes: nothing}
 steer whatif rollout pause --selector: {takes: text}
+steer whatif rollout pause --show-managed-fields: {takes: nothing}
+steer whatif rollout pause --template: {takes: text}
 steer whatif rollout pause -A: {takes: nothing}
 steer whatif rollout pause -R: {takes: nothing}
 steer whatif rollout pause -f: {takes: text, repeatable: true}
 steer whatif rollout pause -k: {takes: text}
 steer whatif rollout pause -l: {takes: text}
+steer whatif rollout pause -o: {takes: form}
 steer whatif rollout pause <1>: {takes: text, values: -1}
 steer whatif rollout restart: {does: command}
 steer whatif rollout restart --all: {takes: nothing}
 steer whatif rollout restart --all-namespaces: {takes: nothing}
+steer whatif rollout restart --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout restart --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer whatif rollout restart --field-manager: {takes: text, default: steer-rollout}
 steer whatif rollout restart --field-selector: {takes: text}
 steer whatif rollout restart --filename: {takes: text, repeatable: true}
 steer whatif rollout restart --kustomize: {takes: text}
+steer whatif rollout restart --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout restart --output: {takes: form}
 steer whatif rollout restart --recursive: {takes: nothing}
 steer whatif rollout restart --selector: {takes: text}
+steer whatif rollout restart --show-managed-fields: {takes: nothing}
+steer whatif rollout restart --template: {takes: text}
 steer whatif rollout restart -A: {takes: nothing}
 steer whatif rollout restart -R: {takes: nothing}
 steer whatif rollout restart -f: {takes: text, repeatable: true}
 steer whatif rollout restart -k: {takes: text}
 steer whatif rollout restart -l: {takes: text}
+steer whatif rollout restart -o: {takes: form}
 steer whatif rollout restart <1>: {takes: text, values: -1}
 steer whatif rollout resume: {does: command}
 steer whatif rollout resume --all: {takes: nothing}
 steer whatif rollout resume --all-namespaces: {takes: nothing}
+steer whatif rollout resume --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout resume --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer whatif rollout resume --field-manager: {takes: text, default: steer-rollout}
 steer whatif rollout resume --field-selector: {takes: text}
 steer whatif rollout resume --filename: {takes: text, repeatable: true}
 steer whatif rollout resume --kustomize: {takes: text}
+steer whatif rollout resume --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout resume --output: {takes: form}
 steer whatif rollout resume --recursive: {takes: nothing}
 steer whatif rollout resume --selector: {takes: text}
+steer whatif rollout resume --show-managed-fields: {takes: nothing}
+steer whatif rollout resume --template: {takes: text}
 steer whatif rollout resume -A: {takes: nothing}
 steer whatif rollout resume -R: {takes: nothing}
 steer whatif rollout resume -f: {takes: text, repeatable: true}
 steer whatif rollout resume -k: {takes: text}
 steer whatif rollout resume -l: {takes: text}
+steer whatif rollout resume -o: {takes: form}
 steer whatif rollout resume <1>: {takes: text, values: -1}
 steer whatif rollout status: {does: command}
 steer whatif rollout status --all: {takes: nothing}
@@ -3051,6 +3705,7 @@ steer whatif rollout status --filename: {takes: text, repeatable: true}
 steer whatif rollout status --kustomize: {takes: text}
 steer whatif rollout status --no-watch: {takes: nothing, default: true}
 steer whatif rollout status --recursive: {takes: nothing}
+steer whatif rollout status --revision: {takes: integer}
 steer whatif rollout status --selector: {takes: text}
 steer whatif rollout status --timeout: {takes: duration}
 steer whatif rollout status --watch: {takes: nothing, default: true}
@@ -3064,32 +3719,45 @@ steer whatif rollout status <1>: {takes: text, values: -1}
 steer whatif rollout undo: {does: command}
 steer whatif rollout undo --all: {takes: nothing}
 steer whatif rollout undo --all-namespaces: {takes: nothing}
+steer whatif rollout undo --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout undo --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer whatif rollout undo --field-manager: {takes: text, default: steer-rollout}
 steer whatif rollout undo --field-selector: {takes: text}
 steer whatif rollout undo --filename: {takes: text, repeatable: true}
 steer whatif rollout undo --kustomize: {takes: text}
+steer whatif rollout undo --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif rollout undo --output: {takes: form}
 steer whatif rollout undo --recursive: {takes: nothing}
 steer whatif rollout undo --selector: {takes: text}
+steer whatif rollout undo --show-managed-fields: {takes: nothing}
+steer whatif rollout undo --template: {takes: text}
 steer whatif rollout undo --to-revision: {takes: integer}
 steer whatif rollout undo -A: {takes: nothing}
 steer whatif rollout undo -R: {takes: nothing}
 steer whatif rollout undo -f: {takes: text, repeatable: true}
 steer whatif rollout undo -k: {takes: text}
 steer whatif rollout undo -l: {takes: text}
+steer whatif rollout undo -o: {takes: form}
 steer whatif rollout undo <1>: {takes: text, values: -1}
 steer whatif scale: {does: command}
 steer whatif scale --all: {takes: nothing}
 steer whatif scale --all-namespaces: {takes: nothing}
+steer whatif scale --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif scale --current-replicas: {takes: integer, default: -1}
 steer whatif scale --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif scale --field-manager: {takes: text, default: steer-scale}
 steer whatif scale --field-selector: {takes: text}
 steer whatif scale --filename: {takes: text, repeatable: true}
 steer whatif scale --kustomize: {takes: text}
+steer whatif scale --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif scale --output: {takes: form}
 steer whatif scale --recursive: {takes: nothing}
 steer whatif scale --replicas: {takes: integer, required: true}
+steer whatif scale --resource-version: {takes: text}
 steer whatif scale --selector: {takes: text}
 steer whatif scale --show-managed-fields: {takes: nothing}
+steer whatif scale --template: {takes: text}
+steer whatif scale --timeout: {takes: duration}
 steer whatif scale -A: {takes: nothing}
 steer whatif scale -R: {takes: nothing}
 steer whatif scale -f: {takes: text, repeatable: true}
@@ -3101,6 +3769,7 @@ steer whatif set: {does: group}
 steer whatif set env: {does: command}
 steer whatif set env --all: {takes: nothing}
 steer whatif set env --all-namespaces: {takes: nothing}
+steer whatif set env --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set env --containers: {takes: text, default: '*'}
 steer whatif set env --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set env --env: {takes: text, repeatable: true}
@@ -3111,6 +3780,8 @@ steer whatif set env --from: {takes: text}
 steer whatif set env --keys: {takes: text, repeatable: true}
 steer whatif set env --kustomize: {takes: text}
 steer whatif set env --list: {takes: nothing}
+steer whatif set env --local: {takes: nothing}
+steer whatif set env --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set env --no-overwrite: {takes: nothing, default: true}
 steer whatif set env --output: {takes: form}
 steer whatif set env --overwrite: {takes: nothing, default: true}
@@ -3119,6 +3790,7 @@ steer whatif set env --recursive: {takes: nothing}
 steer whatif set env --resolve: {takes: nothing}
 steer whatif set env --selector: {takes: text}
 steer whatif set env --show-managed-fields: {takes: nothing}
+steer whatif set env --template: {takes: text}
 steer whatif set env -A: {takes: nothing}
 steer whatif set env -R: {takes: nothing}
 steer whatif set env -c: {takes: text, default: '*'}
@@ -3131,15 +3803,19 @@ steer whatif set env <1>: {takes: text, values: -1}
 steer whatif set image: {does: command}
 steer whatif set image --all: {takes: nothing}
 steer whatif set image --all-namespaces: {takes: nothing}
+steer whatif set image --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set image --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set image --field-manager: {takes: text, default: steer-set}
 steer whatif set image --field-selector: {takes: text}
 steer whatif set image --filename: {takes: text, repeatable: true}
 steer whatif set image --kustomize: {takes: text}
+steer whatif set image --local: {takes: nothing}
+steer whatif set image --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set image --output: {takes: form}
 steer whatif set image --recursive: {takes: nothing}
 steer whatif set image --selector: {takes: text}
 steer whatif set image --show-managed-fields: {takes: nothing}
+steer whatif set image --template: {takes: text}
 steer whatif set image -A: {takes: nothing}
 steer whatif set image -R: {takes: nothing}
 steer whatif set image -f: {takes: text, repeatable: true}
@@ -3148,16 +3824,20 @@ steer whatif set image -l: {takes: text}
 steer whatif set image -o: {takes: form}
 steer whatif set image <1>: {takes: text, values: -1, required: true}
 steer whatif set quota: {does: command}
+steer whatif set quota --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set quota --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set quota --field-manager: {takes: text, default: steer-set}
 steer whatif set quota --hard: {takes: text, required: true}
+steer whatif set quota --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set quota --output: {takes: form}
 steer whatif set quota --show-managed-fields: {takes: nothing}
+steer whatif set quota --template: {takes: text}
 steer whatif set quota -o: {takes: form}
 steer whatif set quota <1>: {takes: text, required: true}
 steer whatif set resources: {does: command}
 steer whatif set resources --all: {takes: nothing}
 steer whatif set resources --all-namespaces: {takes: nothing}
+steer whatif set resources --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set resources --containers: {takes: text, default: '*'}
 steer whatif set resources --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set resources --field-manager: {takes: text, default: steer-set}
@@ -3165,11 +3845,14 @@ steer whatif set resources --field-selector: {takes: text}
 steer whatif set resources --filename: {takes: text, repeatable: true}
 steer whatif set resources --kustomize: {takes: text}
 steer whatif set resources --limits: {takes: text}
+steer whatif set resources --local: {takes: nothing}
+steer whatif set resources --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set resources --output: {takes: form}
 steer whatif set resources --recursive: {takes: nothing}
 steer whatif set resources --requests: {takes: text}
 steer whatif set resources --selector: {takes: text}
 steer whatif set resources --show-managed-fields: {takes: nothing}
+steer whatif set resources --template: {takes: text}
 steer whatif set resources -A: {takes: nothing}
 steer whatif set resources -R: {takes: nothing}
 steer whatif set resources -c: {takes: text, default: '*'}
@@ -3181,15 +3864,20 @@ steer whatif set resources <1>: {takes: text, values: -1}
 steer whatif set selector: {does: command}
 steer whatif set selector --all: {takes: nothing}
 steer whatif set selector --all-namespaces: {takes: nothing}
+steer whatif set selector --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set selector --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set selector --field-manager: {takes: text, default: steer-set}
 steer whatif set selector --field-selector: {takes: text}
 steer whatif set selector --filename: {takes: text, repeatable: true}
 steer whatif set selector --kustomize: {takes: text}
+steer whatif set selector --local: {takes: nothing}
+steer whatif set selector --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set selector --output: {takes: form}
 steer whatif set selector --recursive: {takes: nothing}
+steer whatif set selector --resource-version: {takes: text}
 steer whatif set selector --selector: {takes: text}
 steer whatif set selector --show-managed-fields: {takes: nothing}
+steer whatif set selector --template: {takes: text}
 steer whatif set selector -A: {takes: nothing}
 steer whatif set selector -R: {takes: nothing}
 steer whatif set selector -f: {takes: text, repeatable: true}
@@ -3200,15 +3888,19 @@ steer whatif set selector <1>: {takes: text, values: -1, required: true}
 steer whatif set serviceaccount: {does: command}
 steer whatif set serviceaccount --all: {takes: nothing}
 steer whatif set serviceaccount --all-namespaces: {takes: nothing}
+steer whatif set serviceaccount --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set serviceaccount --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set serviceaccount --field-manager: {takes: text, default: steer-set}
 steer whatif set serviceaccount --field-selector: {takes: text}
 steer whatif set serviceaccount --filename: {takes: text, repeatable: true}
 steer whatif set serviceaccount --kustomize: {takes: text}
+steer whatif set serviceaccount --local: {takes: nothing}
+steer whatif set serviceaccount --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set serviceaccount --output: {takes: form}
 steer whatif set serviceaccount --recursive: {takes: nothing}
 steer whatif set serviceaccount --selector: {takes: text}
 steer whatif set serviceaccount --show-managed-fields: {takes: nothing}
+steer whatif set serviceaccount --template: {takes: text}
 steer whatif set serviceaccount -A: {takes: nothing}
 steer whatif set serviceaccount -R: {takes: nothing}
 steer whatif set serviceaccount -f: {takes: text, repeatable: true}
@@ -3219,17 +3911,21 @@ steer whatif set serviceaccount <1>: {takes: text, values: -1, required: true}
 steer whatif set subject: {does: command}
 steer whatif set subject --all: {takes: nothing}
 steer whatif set subject --all-namespaces: {takes: nothing}
+steer whatif set subject --allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set subject --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif set subject --field-manager: {takes: text, default: steer-set}
 steer whatif set subject --field-selector: {takes: text}
 steer whatif set subject --filename: {takes: text, repeatable: true}
 steer whatif set subject --group: {takes: text, repeatable: true}
 steer whatif set subject --kustomize: {takes: text}
+steer whatif set subject --local: {takes: nothing}
+steer whatif set subject --no-allow-missing-template-keys: {takes: nothing, default: true}
 steer whatif set subject --output: {takes: form}
 steer whatif set subject --recursive: {takes: nothing}
 steer whatif set subject --selector: {takes: text}
 steer whatif set subject --serviceaccount: {takes: text, repeatable: true}
 steer whatif set subject --show-managed-fields: {takes: nothing}
+steer whatif set subject --template: {takes: text}
 steer whatif set subject --user: {takes: text, repeatable: true}
 steer whatif set subject -A: {takes: nothing}
 steer whatif set subject -R: {takes: nothing}
@@ -3239,9 +3935,22 @@ steer whatif set subject -l: {takes: text}
 steer whatif set subject -o: {takes: form}
 steer whatif set subject <1>: {takes: text, values: -1}
 steer whatif taint: {does: command}
+steer whatif taint --all: {takes: nothing}
+steer whatif taint --allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif taint --dry-run: {takes: choice, choices: [none, server, client], default: none}
+steer whatif taint --field-manager: {takes: text, default: steer-taint}
+steer whatif taint --no-allow-missing-template-keys: {takes: nothing, default: true}
+steer whatif taint --output: {takes: form}
 steer whatif taint --overwrite: {takes: nothing}
+steer whatif taint --selector: {takes: text}
+steer whatif taint --show-managed-fields: {takes: nothing}
+steer whatif taint --template: {takes: text}
+steer whatif taint --validate: {takes: choice, choices: [strict, warn, ignore, 'true', 'false'], default: strict}
+steer whatif taint -l: {takes: text}
+steer whatif taint -o: {takes: form}
 steer whatif taint <1>: {takes: text, values: -1, required: true}
 steer whatif uncordon: {does: command}
+steer whatif uncordon --dry-run: {takes: choice, choices: [none, server, client], default: none}
 steer whatif uncordon --selector: {takes: text}
 steer whatif uncordon -l: {takes: text}
 steer whatif uncordon <1>: {takes: text, values: -1}

@@ -16,6 +16,7 @@ from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
+from steersman_cli.framework.updates import update_object
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
 from steersman_common.pods.references import claim_names
@@ -65,18 +66,15 @@ class Remover:
 
     async def halt(self, service: Service, grace: int | None = None) -> None:
         """Stop a service's containers, and wait until they are gone. `grace` replaces `stop_grace_period`."""
-        spec = service.workload["spec"]
         if service.kind == "jobs" and all(container.pod.finished for container in service.containers):
             return
         patches: dict[str, Document] = {
-            "deployments": {
-                "metadata": {"annotations": {REPLICAS: str(spec.get("replicas"))}},
-                "spec": {"replicas": 0},
-            },
             "jobs": {"spec": {"suspend": True}},
             "daemonsets": {"spec": {"template": {"spec": {"nodeSelector": {STOPPED: "true"}}}}},
         }
-        if not service.is_stopped:
+        if service.kind == "deployments":
+            await update_object(self._client, service.kind, service.name, self._namespace, _scale_to_zero)
+        elif not service.is_stopped:
             await self._client.patch(service.kind, service.name, patches[service.kind], self._namespace)
         labels = f"{PROJECT}={self._project},{SERVICE}={_states.service_of(service.workload)}"
         while pods := [
@@ -295,3 +293,10 @@ def _waves(names: Iterable[str], project: Project | None) -> Iterator[list[str]]
         needed = {other for name in remaining for other in project.dependencies(name)} if project else set()
         yield sorted(remaining - needed)
         remaining &= needed
+
+
+def _scale_to_zero(deployment: Document) -> None:
+    """Stop a Deployment, and record its replicas for `resume`."""
+    if replicas := deployment["spec"].get("replicas"):
+        deployment["metadata"].setdefault("annotations", {})[REPLICAS] = str(replicas)
+        deployment["spec"]["replicas"] = 0

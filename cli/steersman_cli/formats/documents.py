@@ -15,7 +15,7 @@ import msgspec
 
 from steersman.document import Document
 from steersman.texts import read_text
-from steersman_cli.framework.options import F
+from steersman_cli.framework.options import F, option_group
 from steersman_cli.framework.output import print_rows
 from steersman_cli.framework.session import label_of
 from steersman_cli.framework.yamltext import yaml_text
@@ -31,6 +31,12 @@ _FROM_FILES: Final = {
 }
 
 
+class _StrictFormat(str):
+    """A template format that fails on a missing key."""
+
+    __slots__ = ()
+
+
 class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click
     """The value of `-o`: a format's name, or `FORMAT=TEMPLATE`. A template file is read during parsing."""
 
@@ -41,6 +47,8 @@ class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # not generic i
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
         output, _, template = str(value).partition("=")
+        if ctx and output not in self.plain:
+            template = ctx.meta.get("template") or template
         output = "go-template" if output == "template" else output
         if output in self.plain and not template:
             return output
@@ -68,7 +76,37 @@ class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # not generic i
 def output_option(*extra: str, help: str = "Output format.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
     """Add `-o` to a command that prints objects. `extra` lists the command's additional formats."""
     metavar = "|".join((*PLAIN, *extra, "jsonpath=…", "custom-columns=…"))
-    return click.option("-o", "--output", type=_OutputFormat(*extra), metavar=metavar, help=help)
+    return option_group(
+        click.option("-o", "--output", type=_OutputFormat(*extra), metavar=metavar, callback=_with_template, help=help),
+        click.option(
+            "--template",
+            is_eager=True,
+            expose_value=False,
+            callback=_remember,
+            help="Template for -o go-template or -o jsonpath, or its file for -o go-template-file.",
+        ),
+        click.option(
+            "--allow-missing-template-keys/--no-allow-missing-template-keys",
+            default=True,
+            is_eager=True,
+            expose_value=False,
+            callback=_remember,
+            help="Ignore keys that a template uses and the object lacks.  [default: ignore]",
+        ),
+    )
+
+
+def _remember(context: click.Context, option: click.Parameter, value: Any) -> None:
+    context.meta[str(option.name)] = value
+
+
+def _with_template(context: click.Context, _option: click.Parameter, output: str | None) -> str | None:
+    """Combine `-o` with the template flags, so that a command gets one value."""
+    if output is None and (template := context.meta.get("template")):
+        output = f"go-template={template}"
+    if output and context.meta.get("allow_missing_template_keys") is False:
+        return _StrictFormat(output)
+    return output
 
 
 managed_fields_option = click.option(
@@ -81,6 +119,7 @@ def print_documents(
 ) -> None:
     """Print documents in a `-o` format. They are wrapped in a List unless a `single` object was requested."""
     items = list(documents)
+    strict = isinstance(output, _StrictFormat)
     output, _, template = output.partition("=")
     if output == "name":
         for document in items:
@@ -99,7 +138,7 @@ def print_documents(
     elif output == "yaml":
         click.echo(yaml_text(root), nl=False)
     else:
-        click.echo(_render_template(output, template, root), nl=False)
+        click.echo(_render_template(output, template, root, strict=strict), nl=False)
 
 
 def list_of(documents: Sequence[Document]) -> Document:
@@ -115,12 +154,12 @@ def without_managers(document: Document) -> Document:
     return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def _render_template(output: str, template: str, document: Document) -> str:
+def _render_template(output: str, template: str, document: Document, *, strict: bool) -> str:
     if output == "go-template":
         from steersman_cli.formats.gotemplate import GoTemplate, GoTemplateError  # noqa: PLC0415 - seldom needed
 
         try:
-            return GoTemplate(template).render(document)
+            return GoTemplate(template).render(document, strict=strict)
         except GoTemplateError as error:
             raise click.ClickException(f'error executing template "{template}": {error}') from None
     from steersman_common.text.jsonpath import JsonPathError, Template  # noqa: PLC0415
@@ -131,8 +170,8 @@ def _render_template(output: str, template: str, document: Document) -> str:
         raise click.ClickException(f"error parsing jsonpath {template}, {error}") from None
     try:
         if output == "jsonpath":
-            return parsed.render(document)
-        values = msgspec.json.encode(parsed.values(document), order="sorted")
+            return parsed.render(document, strict=strict)
+        values = msgspec.json.encode(parsed.values(document, strict=strict), order="sorted")
         return msgspec.json.format(values, indent=4).decode() + "\n"
     except JsonPathError as error:
         raise click.ClickException(

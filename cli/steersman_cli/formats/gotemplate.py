@@ -34,6 +34,9 @@ _TOKEN: Final = re.compile(
 _ESCAPES: Final = {"n": "\n", "t": "\t", "r": "\r", "0": "\0"}
 
 
+_STRICT: Final = "missingkey"  # an entry of the scope; the names of variables start with $
+
+
 class GoTemplateError(ValueError):
     """The template is invalid, or cannot be applied to the document."""
 
@@ -81,9 +84,9 @@ class GoTemplate:
         if ending:
             raise GoTemplateError(f"unexpected {{{{{ending[0][1]}}}}}")
 
-    def render(self, document: Any) -> str:
-        """Apply the template to a document. Raises GoTemplateError."""
-        return "".join(_render(self.parts, ChainMap({"": document, "$": document})))
+    def render(self, document: Any, *, strict: bool = False) -> str:
+        """Apply the template to a document. Raises GoTemplateError, with `strict` also for a missing key."""
+        return "".join(_render(self.parts, ChainMap({"": document, "$": document, _STRICT: strict})))
 
 
 def text_of(value: Any) -> str:
@@ -303,6 +306,8 @@ def _field_access(value: Evaluate, path: str) -> Evaluate:
                 return MISSING
             if not isinstance(current, dict):
                 raise GoTemplateError(f"can't evaluate field {name} in type interface {{}}")
+            if name not in current and scope[_STRICT]:
+                raise GoTemplateError(f'map has no entry for key "{name}"')
             current = current.get(name, MISSING)
         return current
 

@@ -26,6 +26,7 @@ GLOBAL: Final = (
     "--as-group",
     "--as-uid",
 )
+IMPLIED_VALUES: Final = {"--validate": "strict", "--cascade": "background"}  # kubectl takes these flags without a value
 
 
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
@@ -100,7 +101,12 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
         word = remaining.popleft()
         name = word.partition("=")[0]
         if name in options:
-            is_early = isinstance(command, click.Group) and options[name].name in ("dry_run", "output")
+            is_early = isinstance(command, click.Group) and options[name].name in (
+                "dry_run",
+                "output",
+                "template",
+                "validate",
+            )
             if name == "--dry-run" and "--dry-run-strategy" not in options:  # `package` has Helm's syntax
                 option_words = _dry_run_words(options[name], word, remaining)
             else:
@@ -120,6 +126,8 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
 def _option_words(option: click.Option, word: str, remaining: deque[str]) -> list[str]:
     """Rewrite one option. A separate value is taken from the `remaining` words."""
     name, equals, value = word.partition("=")
+    if not equals and name in IMPLIED_VALUES and not option.is_flag and (not remaining or remaining[0].startswith("-")):
+        return [f"{name}={IMPLIED_VALUES[name]}"]
     if not equals:
         has_value = not option.is_flag and name != "--server-side"  # in Helm, its value is optional
         return [word, remaining.popleft()] if has_value and remaining else [word]

@@ -30,6 +30,12 @@ class CommandTransport(GrpcTransport):
     first_revision = 0  # the revision of the first write; 0 until there is a write
     warn: Callable[[Iterable[str]], None] = staticmethod(print_warnings)
 
+    def end_change(self) -> int:
+        """Return the revision that identifies the writes so far. The next write starts another change."""
+        revision = self.first_revision
+        self.first_revision = 0
+        return revision
+
     async def unary(
         self,
         service: str,

@@ -57,6 +57,15 @@ def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:
     return click.option(*names, multiple=True, callback=split, help=text, **options)
 
 
+def ignored_option(name: str, *, is_flag: bool = False) -> Callable[[F], F]:
+    """Accept a flag that tunes how kubectl works, and does not change its result. The guide lists these flags."""
+    text = "Accepted for compatibility with kubectl. It has no effect."
+    return click.option(name, is_flag=is_flag, hidden=True, expose_value=False, help=text)
+
+
+chunk_size_option = ignored_option("--chunk-size")
+
+
 def parse_pairs(text: str) -> dict[str, str]:
     """Parse `a=b,c=d` into a mapping. Raises click.ClickException."""
     pairs = {}

@@ -20,6 +20,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_cli.framework.updates import update_object
 from steersman_cli.volumes import replacement
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
@@ -152,18 +153,18 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
             not volume.node or local.name_on_node(name) in (await client.get(Node, volume.node)).status.volumes_in_use
         )
 
+    def mark_for_erasure(current: Document) -> None:
+        if current["spec"].get("claimRef") != reference:
+            raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
+        current["metadata"].setdefault("annotations", {})[PERIOD] = "0"
+        current["spec"]["persistentVolumeReclaimPolicy"] = "Delete"
+
     async def gone() -> bool:
         return await or_none(client.get(VOLUMES, name)) is None
 
     if not document["metadata"].get("deletionTimestamp"):
         await until(node_knows, f"{volume.node} has not taken over {name}")
-        if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
-            raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
-        await client.patch(
-            VOLUMES,
-            name,
-            {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}},
-        )
+        await update_object(client, VOLUMES, name, "", mark_for_erasure)
         await or_none(client.delete(VOLUMES, name))
     await until(gone, f"{volume.node} has not finished deleting {name}")
 

@@ -81,8 +81,8 @@ class Path:
 
     steps: tuple[Step, ...]
 
-    def find(self, document: Any, budget: Budget | None = None) -> list[Any]:
-        """The values that the path selects. Raises JsonPathError."""
+    def find(self, document: Any, budget: Budget | None = None, *, strict: bool = False) -> list[Any]:
+        """The values that the path selects. Raises JsonPathError, with `strict` also for a missing key."""
         budget = budget or Budget()
         values = [document]
         for step in self.steps:
@@ -91,6 +91,8 @@ class Path:
                 reached = step(value, budget)
                 budget.spend(1 + len(reached))
                 selected += reached
+            if strict and values and not selected and isinstance(step, _Field):
+                raise JsonPathError(f"{step.name} is not found")
             values = selected
         return values
 
@@ -113,13 +115,13 @@ class Template:
         pieces = iter(list(_pieces(text)))
         self.parts = _block(pieces, inside=False)
 
-    def render(self, document: Any) -> str:
+    def render(self, document: Any, *, strict: bool = False) -> str:
         """Apply the template to a document. Raises JsonPathError."""
-        return "".join(" ".join(map(text_of, values)) for values in _results(self.parts, document))
+        return "".join(" ".join(map(text_of, values)) for values in _results(self.parts, document, strict=strict))
 
-    def values(self, document: Any) -> list[Any]:
+    def values(self, document: Any, *, strict: bool = False) -> list[Any]:
         """Return all values that the template selects, in order. Raises JsonPathError."""
-        return [value for values in _results(self.parts, document) for value in values]
+        return [value for values in _results(self.parts, document, strict=strict) for value in values]
 
 
 def relaxed(text: str) -> Template:
@@ -142,16 +144,16 @@ def text_of(value: Any) -> str:
     return value if isinstance(value, str) else msgspec.json.encode(value, order="sorted").decode()
 
 
-def _results(parts: Sequence[Part], document: Any) -> Iterator[list[Any]]:
+def _results(parts: Sequence[Part], document: Any, *, strict: bool) -> Iterator[list[Any]]:
     for part in parts:
         match part:
             case Text(value):
                 yield [value]
             case Path():
-                yield part.find(document)
+                yield part.find(document, strict=strict)
             case Loop(over, body):
-                for item in over.find(document):
-                    yield from _results(body, item)
+                for item in over.find(document, strict=strict):
+                    yield from _results(body, item, strict=strict)
 
 
 def _block(pieces: Iterator[Text | tuple[str, Path]], *, inside: bool) -> tuple[Part, ...]:
@@ -228,7 +230,7 @@ def _step(text: str, position: int) -> tuple[Step, int]:
     match = _FIELD.match(text, position + 1)
     assert match is not None  # the pattern also matches an empty name
     name = re.sub(r"\\(.)", r"\1", match[0])
-    return _children if name == "*" else _field(name) if name else _itself, match.end()
+    return _children if name == "*" else _Field(name) if name else _itself, match.end()
 
 
 def _closing(text: str, position: int) -> int:
@@ -252,7 +254,7 @@ def _bracket(text: str) -> Step:
     if text.startswith("?(") and text.endswith(")"):
         return _filter(text[2:-1])
     if match := _QUOTED.fullmatch(text):
-        return _field(_unquoted(match[0]).replace("\\.", "."))
+        return _Field(_unquoted(match[0]).replace("\\.", "."))
     choices = [choice.strip() for choice in re.findall(rf"(?:{_QUOTED.pattern}|[^,])+", text)]
     if len(choices) > 1:
         paths = [Path((_bracket(choice),)) for choice in choices]
@@ -307,8 +309,14 @@ def _itself(value: Any, _budget: Budget) -> Sequence[Any]:
     return (value,)
 
 
-def _field(name: str) -> Step:
-    return lambda value, _budget: (value[name],) if isinstance(value, dict) and name in value else ()
+class _Field:
+    """The step to one field of a mapping."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def __call__(self, value: Any, _budget: Budget) -> Sequence[Any]:
+        return (value[self.name],) if isinstance(value, dict) and self.name in value else ()
 
 
 def _items(value: Any, budget: Budget) -> list[Any]:

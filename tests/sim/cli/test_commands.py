@@ -1,10 +1,12 @@
 """Small commands that need no real nodes."""
 
 import base64
+import io
 import json
 from pathlib import Path
 from unittest.mock import AsyncMock
 
+import click
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
@@ -13,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from steersman_cli.formats import fullness
 from steersman_cli.packages import repositories
-from tests.sim.undo.world import CLAIM, POD, manifest, workload
+from tests.sim.undo.world import CLAIM, POD, definition, manifest, workload
 
 TEMPLATES = [{"metadata": {"name": "data"}, "spec": CLAIM}]
 
@@ -23,7 +25,7 @@ TEMPLATES = [{"metadata": {"name": "data"}, "spec": CLAIM}]
     [
         (manifest("Service", "x", "spec: {ports: [{port: 80, targetPort: 81}]}"), "TargetPort: 81/TCP"),
         (manifest("Secret", "x", "stringData: {password: hunter2}"), "password: 7 bytes"),
-        (manifest("LimitRange", "x", "spec: {limits: [{type: Pod, max: {cpu: 2}}]}"), "Max: Cpu: 2"),
+        (manifest("LimitRange", "x", "spec: {limits: [{type: Pod, max: {cpu: 2}}]}"), "Pod cpu - 2"),
         (manifest("PersistentVolumeClaim", "x", spec=CLAIM), "Used By: <none>"),
         (workload("ReplicaSet", "x", replicas=2), "Pods Status: 2 Running"),
         (workload("StatefulSet", "x", volumeClaimTemplates=TEMPLATES), "Volume Claims: Name: data"),
@@ -92,3 +94,39 @@ def test_drain_deletes_an_empty_dir_only_when_asked(steer, cluster, namespace):
     assert "deletionTimestamp" not in cluster.client.get("pods", "x", namespace)["metadata"]
     assert "pod/x evicted" in steer(f"{drain} --delete-emptydir-data")
     steer("uncordon node-2")
+
+
+def test_a_custom_kind_with_a_built_in_name_is_described_field_by_field(steer, cluster, namespace):
+    custom = definition("serving.example.com")
+    custom["spec"]["names"]["kind"] = "Deployment"
+    cluster.client.create(custom)
+    cluster.settle()
+    cluster.client.create(
+        manifest("serving.example.com/v1/Deployment", "x-1", "spec: {maxScale: [1, {a: true}]}"), namespace=namespace
+    )
+    assert "Max Scale: 1 A: true" in " ".join(steer("describe dbs.serving.example.com x").split())
+
+
+@pytest.mark.parametrize(("answer", "remaining"), [("y\n", ""), ("\n", "configmap/x\n")])
+def test_an_interactive_deletion_needs_a_yes(steer, monkeypatch, answer, remaining):
+    steer("create configmap x")
+    monkeypatch.setattr("sys.stdin", io.StringIO(answer))
+    assert "configmap/x" in steer("delete -i configmap x")
+    assert steer("get configmap x -o name --ignore-not-found") == remaining
+
+
+def test_the_first_rows_of_a_watch_are_aligned(steer, cluster, monkeypatch):
+    transport = cluster.async_client.transport
+    stream = transport.stream
+
+    async def until_synced(*arguments, **options):
+        async for response in stream(*arguments, **options):
+            yield response
+            if response.synced:
+                raise click.Abort
+
+    steer("create secret generic a")
+    steer("create secret generic a-much-longer-name")
+    monkeypatch.setattr(transport, "stream", until_synced)
+    header, *rows = steer("get secrets -w --output-watch-events", 130).splitlines()
+    assert [row.index("Opaque") for row in rows] == [header.index("TYPE")] * 2

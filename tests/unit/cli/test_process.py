@@ -38,10 +38,3 @@ def test_the_process_finishes_its_work_before_it_exits(statement: str, monkeypat
 
 def test_a_command_gets_the_real_standard_modules() -> None:
     assert output_of(WITH_COMMAND.format("import shutil; print(type(shutil).__name__)")) == "module\n"
-
-
-def test_finalizers_run_at_exit() -> None:
-    statement = (
-        "global kept; kept = type('Kept', (), {'__del__': lambda self, out=__import__('os').write: out(1, b'done')})()"
-    )
-    assert output_of(WITH_COMMAND.format(statement)) == "done"

@@ -17,9 +17,9 @@ from typing import Any
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.formats.documents import output_option, print_documents
+from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import print_line, print_rows
+from steersman_cli.framework.output import headers_option, print_line, print_rows
 from steersman_cli.framework.session import Session
 
 GROUP_VERSION = "authorization.k8s.io/v1"
@@ -46,6 +46,7 @@ def auth() -> None:
     "-q", "--quiet", is_flag=True, help="Print nothing. The exit code is 0 if the action is allowed, and 1 otherwise."
 )
 @click.option("--list", "listing", is_flag=True, help="List all allowed actions in the namespace.")
+@headers_option
 @click.pass_obj
 def can_i(
     session: Session,
@@ -56,6 +57,7 @@ def can_i(
     all_namespaces: bool,
     quiet: bool,
     listing: bool,
+    no_headers: bool,
 ) -> None:
     """Check whether an action is allowed.
 
@@ -71,7 +73,8 @@ def can_i(
     if listing:
         if verb or all_namespaces:
             raise click.UsageError("--list cannot be combined with a verb or --all-namespaces")
-        print_rows(_rows(session.run(lambda client: _rules(session, client))))
+        rows = _rows(session.run(lambda client: _rules(session, client)))
+        print_rows(rows[1:] if no_headers else rows)
         return
     if not verb or not resource:
         raise click.UsageError("specify a VERB and a resource TYPE or URL PATH, such as `get pods`, or use --list")
@@ -94,8 +97,9 @@ def can_i(
 
 @auth.command()
 @output_option()
+@managed_fields_option
 @click.pass_obj
-def whoami(session: Session, output: str | None) -> None:
+def whoami(session: Session, output: str | None, show_managed_fields: bool) -> None:
     """Show the user name and groups that the server authenticates you as.
 
     \b
@@ -106,7 +110,7 @@ def whoami(session: Session, output: str | None) -> None:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     answer = session.run(lambda client: client.create(review, timeout=session.timeout))
     if output:
-        print_documents([answer], output, single=True)
+        print_documents([answer], output, single=True, managed=show_managed_fields)
         return
     info: Mapping[str, Any] = answer.get("status", {}).get("userInfo", {})
     rows: list[list[str]] = [["ATTRIBUTE", "VALUE"], ["Username", str(info.get("username", ""))]]

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 import click
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
+from steersman.document import Document
+from steersman_cli.commands.objects.selection import select_objects
+from steersman_cli.commands.objects.writes import WriteOptions, run_all
+from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.framework.output import print_line
-from steersman_cli.framework.session import Session
+from steersman_cli.framework.manifests import files_option, recursive_option
+from steersman_cli.framework.options import ignored_option
+from steersman_cli.framework.session import Session, Target
+from steersman_cli.framework.updates import APPROVAL
 
 RESOURCE: Final = "certificatesigningrequests"
 # For each verb: the condition to add, and the condition that conflicts with it.
@@ -27,9 +34,11 @@ def certificate() -> None:
     """
 
 
-async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -> None:
+def _decide(verb: str, document: Document) -> None:
     kind, opposite = DECISIONS[verb]
-    document = await client.get(RESOURCE, name, "", timeout=session.timeout)
+    name = document["metadata"]["name"]
+    if document["kind"] != "CertificateSigningRequest":
+        raise click.ClickException(f'{document["kind"]} "{name}" is not a certificate signing request')
     conditions = document.setdefault("status", {}).setdefault("conditions", [])
     existing = {condition["type"] for condition in conditions}
     if opposite in existing:
@@ -46,20 +55,34 @@ async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -
                 "lastTransitionTime": now,
             }
         )
-        await client.update(document, subresource="approval", timeout=session.timeout)
-    print_line(f"certificatesigningrequest.certificates.k8s.io/{name} {kind.lower()}")
 
 
 def _command(verb: str, text: str) -> None:
     @certificate.command(verb, help=f"{text}\n\n\b\nExamples:\n  steer certificate {verb} ann")
-    @click.argument("names", nargs=-1, required=True, metavar="NAME…")
+    @click.argument("names", nargs=-1, metavar="NAME…")
+    @files_option
+    @recursive_option
+    @output_option()
+    @managed_fields_option
+    @ignored_option("--force", is_flag=True)  # kubectl then writes the unchanged request again
     @click.pass_obj
-    def decide(session: Session, names: tuple[str, ...]) -> None:
-        async def work(client: AsyncClient) -> None:
-            for name in names:
-                await _decide(session, client, name, verb)
+    def decide(session: Session, /, names: tuple[str, ...], **options: Any) -> int:
+        if not names and not options["files"]:
+            raise click.ClickException("one or more CSRs must be specified as <name> or -f <filename>")
+        flags = WriteOptions(output=options["output"], managed=options["show_managed_fields"])
+        what = tuple(name if "/" in name else f"{RESOURCE}/{name}" for name in names)
 
-        session.run(work)
+        async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+            update = await flags.update(
+                session, client, target, namespace, partial(_decide, verb), subresource=APPROVAL
+            )
+            flags.print_result(update.after, DECISIONS[verb][0].lower())
+
+        async def work(client: AsyncClient) -> int:
+            selected = await select_objects(session, client, what, options)
+            return await run_all(("", handle_object(client, *item)) for item in selected)
+
+        return session.run(work)
 
 
 _command("approve", "Approve a certificate signing request.")

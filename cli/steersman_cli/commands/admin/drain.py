@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import Any
 
 import click
 
 from steersman.client import AsyncClient
+from steersman.clock import SystemClock, parse_time
+from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.commands.objects.get import selector_option
-from steersman_cli.framework.options import dry_run_option
+from steersman_cli.framework.options import chunk_size_option, dry_run_option
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
-from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
+from steersman_cli.framework.units import GRACE_PERIOD, WHOLE_SECONDS, optional_timeout
+from steersman_cli.framework.updates import update_object
+from steersman_common.notfound import ignoring, or_none
 
 RETRY_S = 1.0  # delay between attempts to evict a pod that a disruption budget protects
 
@@ -23,15 +28,19 @@ def _dry_run_suffix(dry_run: str) -> str:
     return {"server": " (server dry run)", "client": " (dry run)"}.get(dry_run, "")
 
 
+def mark_unschedulable(node: Document, *, unschedulable: bool) -> None:
+    if unschedulable:
+        node.setdefault("spec", {})["unschedulable"] = True
+    else:
+        node.get("spec", {}).pop("unschedulable", None)
+
+
 async def _set_unschedulable(client: AsyncClient, name: str, *, unschedulable: bool, dry_run: str = "none") -> None:
-    node = await client.get(Node, name)
+    change = partial(mark_unschedulable, unschedulable=unschedulable)
+    options = client.options(dry_run=dry_run == "server")
+    update = await update_object(client, "v1/Node", name, "", change, options=options, send=dry_run != "client")
     outcome = ("cordoned" if unschedulable else "uncordoned") + _dry_run_suffix(dry_run)
-    if node.spec.unschedulable == unschedulable:
-        print_line(f"node/{name} already {outcome}")
-        return
-    if dry_run != "client":
-        await client.patch(Node, name, {"spec": {"unschedulable": unschedulable or None}}, dry_run=dry_run == "server")
-    print_line(f"node/{name} {outcome}")
+    print_line(f"node/{name} {outcome}" if update.patch else f"node/{name} already {outcome}")
 
 
 async def _selected_nodes(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
@@ -41,10 +50,12 @@ async def _selected_nodes(client: AsyncClient, names: tuple[str, ...], selector:
     return names or tuple(node.name for node in (await client.list(Node, labels=selector)).items)
 
 
-def _set_nodes_unschedulable(session: Session, names: tuple[str, ...], selector: str, *, unschedulable: bool) -> None:
+def _set_nodes_unschedulable(
+    session: Session, names: tuple[str, ...], selector: str, dry_run: str, *, unschedulable: bool
+) -> None:
     async def work(client: AsyncClient) -> None:
         for name in await _selected_nodes(client, names, selector):
-            await _set_unschedulable(client, name, unschedulable=unschedulable)
+            await _set_unschedulable(client, name, unschedulable=unschedulable, dry_run=dry_run)
 
     session.run(work)
 
@@ -52,29 +63,31 @@ def _set_nodes_unschedulable(session: Session, names: tuple[str, ...], selector:
 @click.command()
 @click.argument("names", nargs=-1, metavar="NODE…")
 @selector_option
+@dry_run_option()
 @click.pass_obj
-def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
+def cordon(session: Session, names: tuple[str, ...], selector: str, dry_run: str) -> None:
     """Mark nodes as unschedulable.
 
     \b
     Examples:
       steer cordon node-1
     """
-    _set_nodes_unschedulable(session, names, selector, unschedulable=True)
+    _set_nodes_unschedulable(session, names, selector, dry_run, unschedulable=True)
 
 
 @click.command()
 @click.argument("names", nargs=-1, metavar="NODE…")
 @selector_option
+@dry_run_option()
 @click.pass_obj
-def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
+def uncordon(session: Session, names: tuple[str, ...], selector: str, dry_run: str) -> None:
     """Mark nodes as schedulable.
 
     \b
     Examples:
       steer uncordon node-1
     """
-    _set_nodes_unschedulable(session, names, selector, unschedulable=False)
+    _set_nodes_unschedulable(session, names, selector, dry_run, unschedulable=False)
 
 
 @click.command()
@@ -92,6 +105,15 @@ def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
     default=-1,
     help="How long each pod is given to terminate. If negative, the pod's own grace period is used.",
 )
+@click.option("--disable-eviction", is_flag=True, help="Delete the pods instead, which bypasses PodDisruptionBudgets.")
+@click.option(
+    "--skip-wait-for-delete-timeout",
+    "skip_after",
+    type=WHOLE_SECONDS,
+    default=0,
+    help="Skip the pods whose deletion is overdue by more than this duration. 0 skips none.",
+)
+@chunk_size_option
 @optional_timeout
 @dry_run_option()
 @click.pass_obj
@@ -142,9 +164,13 @@ async def _evict_all(
     grace_period: int = -1,
     timeout: float,
     dry_run: str = "none",
+    disable_eviction: bool = False,
+    skip_after: int = 0,
 ) -> None:
     pods = (await client.list(Pod, labels=pod_selector, fields=f"spec.nodeName={name}")).items
-    to_evict, daemons, unmanaged, with_local_data = _partition_pods(list(pods))
+    to_evict, daemons, unmanaged, with_local_data = _partition_pods(
+        [pod for pod in pods if not _is_overdue(pod, skip_after)]
+    )
     problems = []
     if daemons and not ignore_daemonsets:
         problems.append(
@@ -165,9 +191,19 @@ async def _evict_all(
             print_line(f"evicting pod {pod.namespace}/{pod.name}{_dry_run_suffix(dry_run)}")
         print_line(f"node/{name} drained{_dry_run_suffix(dry_run)}")
         return
+
+    async def remove(pod: Pod) -> None:
+        if disable_eviction:
+            with ignoring("NotFound"):
+                await client.delete(Pod, pod.name, pod.namespace, grace=grace_period if grace_period >= 0 else None)
+        else:
+            await _evict(client, pod, grace_period)
+        if await _wait_until_gone(client, pod, skip_after):
+            print_line(f"pod/{pod.name} {'deleted' if disable_eviction else 'evicted'}")
+
     try:
         async with asyncio.timeout(timeout or None):
-            await asyncio.gather(*(_evict(client, pod, grace_period) for pod in to_evict))
+            await asyncio.gather(*(remove(pod) for pod in to_evict))
     except TimeoutError:
         raise click.ClickException(f"node {name} was not drained within {timeout:g} s") from None
     print_line(f"node/{name} drained")
@@ -210,8 +246,26 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
             break
         except ApiError as error:
             if error.reason == "NotFound":
-                return
+                break
             if error.reason != "TooManyRequests" or not await client.pause(RETRY_S):
                 raise
-    await client.wait_for_deletion(Pod, pod.name, pod.namespace, uid=pod.uid, timeout=None)
-    print_line(f"pod/{pod.name} evicted")
+
+
+def _is_overdue(pod: Pod, seconds: int) -> bool:
+    deadline = pod.metadata.deletion_timestamp
+    return (
+        seconds > 0 and deadline is not None and (SystemClock().now() - parse_time(deadline)).total_seconds() > seconds
+    )
+
+
+async def _wait_until_gone(client: AsyncClient, pod: Pod, skip_after: int) -> bool:
+    """Return True when a pod is gone, or False when its deletion is overdue by `skip_after` seconds."""
+    while True:
+        try:
+            await client.wait_for_deletion(Pod, pod.name, pod.namespace, uid=pod.uid, timeout=skip_after or None)
+        except TimeoutError:
+            current = await or_none(client.get(Pod, pod.name, pod.namespace))
+            if current and _is_overdue(current, skip_after):
+                return False
+        else:
+            return True

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from steersman.client import AsyncClient
-from steersman_cli.framework.output import print_line
+from steersman.document import Document
+from steersman_cli.commands.objects.changing import change_selected
+from steersman_cli.commands.objects.get import selector_option
+from steersman_cli.commands.objects.selection import all_option
+from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.session import Session
+from steersman_cli.framework.updates import Update
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
@@ -33,8 +40,13 @@ def parse_taint(text: str) -> tuple[dict[str, str], bool]:
 @click.command()
 @click.argument("words", nargs=-1, required=True, metavar="nodes NAME… KEY[=VALUE]:EFFECT… [KEY-…]")
 @click.option("--overwrite", is_flag=True, help="Allow the values of existing taints to be overwritten.")
+@selector_option
+@all_option
+@write_options("steer-taint", validate=True)
 @click.pass_obj
-def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
+def taint(
+    session: Session, /, words: tuple[str, ...], overwrite: bool, write_flags: WriteOptions, **options: Any
+) -> int:
     """Update the taints on nodes.
 
     \b
@@ -44,41 +56,52 @@ def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
       # Remove it
       steer taint nodes node-1 dedicated:NoSchedule-
     """
-    if words[0] not in ("node", "nodes", "no"):
+    resource, _, first_name = words[0].partition("/")
+    if resource not in ("node", "nodes", "no"):
         raise click.UsageError("only nodes can be tainted: use `taint nodes NAME… KEY[=VALUE]:EFFECT…`")
     names = [word for word in words[1:] if ":" not in word and not word.endswith("-") and "=" not in word]
     changes = [parse_taint(word) for word in words[1:] if word not in names]
-    if not names or not changes:
+    if not changes:
         raise click.ClickException("at least one taint update is required")
+    if options["selector"] and options["everything"]:
+        raise click.ClickException("setting 'all' parameter with a non empty selector is prohibited")
+    if not (first_name or names or options["selector"] or options["everything"]):
+        raise click.ClickException("at least one resource name must be specified since 'all' parameter is not set")
 
-    only_removals = all(removing for _, removing in changes)
+    async def change(_client: AsyncClient | None, node: Document) -> None:
+        for requested, removing in changes:
+            _change_taint(node, requested, removing=removing, overwrite=overwrite)
 
-    async def work(client: AsyncClient) -> None:
-        for name in names:
-            document = await client.get("v1/Node", name, "")
-            taints = list(document.get("spec", {}).get("taints") or [])
-            for requested, removing in changes:
-                matching = [
-                    t
-                    for t in taints
-                    if t["key"] == requested["key"] and (not requested["effect"] or t["effect"] == requested["effect"])
-                ]
-                if removing and not matching:
-                    effect = f":{requested['effect']}" if requested["effect"] else ""
-                    raise click.ClickException(f'taint "{requested["key"]}{effect}" not found')
-                if not removing and matching and not overwrite and matching[0].get("value", "") != requested["value"]:
-                    raise click.ClickException(
-                        f"node {name} already has {requested['key']} taint(s) with same effect(s) and --overwrite is false"
-                    )
-                taints = [t for t in taints if t not in matching]
-                if not removing:
-                    taints.append({key: value for key, value in requested.items() if value})
-            patch = {
-                "metadata": {"resourceVersion": document["metadata"]["resourceVersion"]},
-                "spec": {"taints": taints or None},
-            }
-            await client.patch("v1/Node", name, patch, "")
-            replaced = overwrite and len(taints) <= len(document.get("spec", {}).get("taints") or [])
-            print_line(f"node/{name} {'untainted' if only_removals else 'modified' if replaced else 'tainted'}")
+    def report(update: Update) -> None:
+        if all(removing for _, removing in changes):
+            outcome = "untainted"
+        elif overwrite and len(_taints(update.after)) <= len(_taints(update.before)):
+            outcome = "modified"
+        else:
+            outcome = "tainted"
+        write_flags.print_result(update.after, outcome)
 
-    session.run(work)
+    return change_selected(session, (words[0], *names), options, write_flags, change, report)
+
+
+def _taints(node: Document) -> list[Document]:
+    return list(node.get("spec", {}).get("taints") or [])
+
+
+def _change_taint(node: Document, requested: dict[str, str], *, removing: bool, overwrite: bool) -> None:
+    key = requested["key"]
+    effect = requested["effect"]
+    matching = [each for each in _taints(node) if each["key"] == key and effect in ("", each["effect"])]
+    if removing and not matching:
+        raise click.ClickException(f'taint "{key}{":" if effect else ""}{effect}" not found')
+    if not removing and matching and not overwrite and matching[0].get("value", "") != requested["value"]:
+        raise click.ClickException(
+            f"node {node['metadata']['name']} already has {key} taint(s) with same effect(s) and --overwrite is false"
+        )
+    taints = [each for each in _taints(node) if each not in matching]
+    if not removing:
+        taints.append({field: value for field, value in requested.items() if value})
+    if taints:
+        node.setdefault("spec", {})["taints"] = taints
+    else:
+        del node["spec"]["taints"]

@@ -9,7 +9,7 @@ from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.commands.containers.logs import show_log
-from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pod_timeout_option, pods_of
 from steersman_cli.framework.options import container_option, option_group
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
@@ -39,11 +39,19 @@ new_container_options = option_group(
 @click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
 @click.option("-it", "-ti", "both", is_flag=True, hidden=True)
 @container_option
+@pod_timeout_option
 @click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
 @click.argument("what", nargs=-1, required=True, metavar="POD | TYPE/NAME")
 @click.pass_obj
 def attach(
-    session: Session, what: tuple[str, ...], stdin: bool, terminal: bool, both: bool, container: str, quiet: bool
+    session: Session,
+    what: tuple[str, ...],
+    stdin: bool,
+    terminal: bool,
+    both: bool,
+    container: str,
+    quiet: bool,
+    pod_running_timeout: float,
 ) -> None:
     """Attach to a running container.
 
@@ -55,7 +63,7 @@ def attach(
 
     async def work(client: AsyncClient) -> None:
         target, name = await pod_target(session, client, what)
-        pod = (await pods_of(session, client, target, name))[0]
+        pod = (await pods_of(session, client, target, name, pod_running_timeout))[0]
         if pod.finished:
             raise click.ClickException(
                 f"cannot attach a container in a completed pod; current phase is {pod.status.phase}"

@@ -9,10 +9,12 @@ from typing import Any
 import click
 
 from steersman._client.reads import Reads
+from steersman.errors import ApiError
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
-from steersman_cli.framework.options import container_option
+from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pod_timeout_option, pods_of
+from steersman_cli.framework.errors import print_errors
+from steersman_cli.framework.options import container_option, ignored_option
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
 
@@ -37,6 +39,17 @@ from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
 @click.option("-l", "--selector", default="", help="Print the logs of all pods that match this label selector.")
 @click.option("--all-containers", is_flag=True, help="Print the logs of all containers in the pod.")
 @click.option("--prefix", is_flag=True, help="Prefix each line with the pod and container name.")
+@click.option("--all-pods", is_flag=True, help="Print the logs of all of a workload's pods. Implies --prefix.")
+@click.option(
+    "--ignore-errors", is_flag=True, help="Print the error of a container's log, and continue with the others."
+)
+@click.option(
+    "--max-log-requests",
+    type=click.IntRange(1),
+    help="With --follow, fail if more logs are selected.  [default: no limit]",
+)
+@pod_timeout_option
+@ignored_option("--insecure-skip-tls-verify-backend", is_flag=True)
 @click.pass_obj
 def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
     """Print the logs of a container.
@@ -65,8 +78,8 @@ async def _logs(session: Session, client: Reads, what: tuple[str, ...], options:
         if len(what) == 2 and "/" not in what[0]:
             container, what = container or what[1], what[:1]
         target, name = await pod_target(session, client, what)
-        pods = await pods_of(session, client, target, name)
-        if len(pods) > 1:
+        pods = await pods_of(session, client, target, name, options["pod_running_timeout"])
+        if len(pods) > 1 and not options["all_pods"]:
             click.echo(f"Found {len(pods)} pods, using pod/{pods[0].name}", err=True)
             pods = pods[:1]
     sources = []
@@ -75,15 +88,27 @@ async def _logs(session: Session, client: Reads, what: tuple[str, ...], options:
             sources += [(pod, c.name) for c in (*pod.spec.init_containers, *pod.spec.containers)]
         else:
             sources.append((pod, container_of(pod, container)))
-    reads = [
-        _copy_log(client, _logs_request(pod, name, options), f"[pod/{pod.name}/{name}] " if options["prefix"] else "")
-        for pod, name in sources
-    ]
+    limit = options["max_log_requests"]
+    if options["follow"] and limit and len(sources) > limit:
+        raise click.ClickException(
+            f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is {limit}, "
+            "use --max-log-requests to increase the limit"
+        )
+
+    async def show(pod: Pod, name: str) -> None:
+        prefix = f"[pod/{pod.name}/{name}] " if options["prefix"] or options["all_pods"] else ""
+        try:
+            await _copy_log(client, _logs_request(pod, name, options), prefix)
+        except ApiError as error:
+            if not options["ignore_errors"]:
+                raise
+            print_errors(error)
+
     if options["follow"]:
-        await asyncio.gather(*reads)
+        await asyncio.gather(*(show(*source) for source in sources))
     else:
-        for read in reads:
-            await read
+        for source in sources:
+            await show(*source)
 
 
 def _logs_request(pod: Pod, container: str, options: dict[str, Any]) -> pb.LogsRequest:

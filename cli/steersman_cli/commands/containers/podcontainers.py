@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
+from typing import Final
 
 import click
 
@@ -10,17 +12,28 @@ from steersman._client.pods import selected_pods
 from steersman._client.reads import Reads
 from steersman.types.core import Pod
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
+from steersman_cli.framework.units import duration_option
+
+POLL_S: Final = 0.5
+pod_timeout_option = duration_option(
+    "--pod-running-timeout", default=0.0, text="How long to wait for a workload to have a pod."
+)
 
 
-async def pods_of(session: Session, client: Reads, target: Target, name: str) -> list[Pod]:
-    """Return the named pod, or a workload's pods.
+async def pods_of(session: Session, client: Reads, target: Target, name: str, timeout: float = 0.0) -> list[Pod]:
+    """Return the named pod, or a workload's pods. Wait up to `timeout` seconds for the workload to have one.
 
     Pods are sorted by preference: running, not terminating, ready, oldest.
     """
     namespace = namespace_for(target.info, session)
     if target.info.kind == "Pod":
         return [await client.get(Pod, name, namespace)]
-    pods = await selected_pods(client, await client.get(target.key, name, namespace))
+    workload = await client.get(target.key, name, namespace)
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout
+    while not (pods := await selected_pods(client, workload)):
+        if loop.time() >= deadline or not await client.pause(POLL_S):
+            break
     if not pods:
         raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
     return pods
@@ -35,7 +48,7 @@ async def pod_target(session: Session, client: Reads, words: Sequence[str]) -> t
     return target, target.names[0]
 
 
-def container_of(pod: Pod, requested: str) -> str:
+def container_of(pod: Pod, requested: str, *, quiet: bool = False) -> str:
     """The named container, else the pod's default or first one, with a notice if there are others."""
     kinds = (
         ("", pod.spec.containers),
@@ -51,7 +64,7 @@ def container_of(pod: Pod, requested: str) -> str:
     if default in names:
         return default
     first = pod.spec.containers[0].name
-    if len(names) > 1:
+    if len(names) > 1 and not quiet:
         others = ", ".join(name + mark for name, mark in names.items())
         click.echo(f'Defaulted container "{first}" out of: {others}', err=True)
     return first

@@ -8,7 +8,7 @@ from steersman import streams
 from steersman._client.pods import pod_port
 from steersman.client import AsyncClient
 from steersman.types import Pod, Service
-from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
+from steersman_cli.commands.containers.podcontainers import pod_target, pod_timeout_option, pods_of
 from steersman_cli.framework.interrupt import interrupted
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
@@ -18,10 +18,11 @@ LOCALHOST = ("127.0.0.1", "::1")
 
 @click.command(name="port-forward")
 @click.option("--address", default="localhost", show_default=True, help="Addresses to listen on, separated by commas.")
+@pod_timeout_option
 @click.argument("what", metavar="POD | TYPE/NAME")
 @click.argument("ports", nargs=-1, metavar="[LOCAL:]REMOTE…")
 @click.pass_obj
-def port_forward(session: Session, what: str, ports: tuple[str, ...], address: str) -> None:
+def port_forward(session: Session, what: str, ports: tuple[str, ...], address: str, pod_running_timeout: float) -> None:
     """Forward local ports to a pod.
 
     \b
@@ -32,12 +33,14 @@ def port_forward(session: Session, what: str, ports: tuple[str, ...], address: s
     """
     if not ports:
         raise click.ClickException("TYPE/NAME and list of ports are required for port-forward")
-    session.run(lambda client: _forward(session, client, what, ports, address))
+    session.run(lambda client: _forward(session, client, what, ports, address, pod_running_timeout))
 
 
-async def _forward(session: Session, client: AsyncClient, what: str, ports: tuple[str, ...], address: str) -> None:
+async def _forward(
+    session: Session, client: AsyncClient, what: str, ports: tuple[str, ...], address: str, pod_running_timeout: float
+) -> None:
     target, name = await pod_target(session, client, (what,))
-    pod = (await pods_of(session, client, target, name))[0]
+    pod = (await pods_of(session, client, target, name, pod_running_timeout))[0]
     service = await client.get(Service, name, pod.namespace) if target.info.kind == "Service" else None
     if pod.status.phase != "Running":
         raise click.ClickException(

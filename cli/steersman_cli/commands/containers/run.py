@@ -13,7 +13,7 @@ from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.commands.containers.attach import follow, new_container_options
 from steersman_cli.commands.containers.logs import show_log
-from steersman_cli.commands.objects.delete import Deletion
+from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.commands.workloads.expose import service_of
@@ -21,7 +21,7 @@ from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.framework.units import duration_option
+from steersman_cli.framework.units import duration_option, optional_timeout
 
 RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
 _IMAGE: Final = re.compile(r"[A-Za-z0-9][\w.:/@\-]*")
@@ -83,6 +83,11 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 @click.option("--leave-stdin-open", is_flag=True, help="Keep standard input open after the first attach ends.")
 @click.option("--rm", is_flag=True, help="Delete the pod after it exits. Requires --attach or -i.")
 @duration_option("--pod-running-timeout", default=60.0, text="How long to wait for the pod to be running.")
+@cascade_option
+@grace_option
+@click.option("--force", is_flag=True, help="With --rm, remove the pod from the API immediately.")
+@click.option("--wait/--no-wait", default=True, show_default=True, help="With --rm, wait until the pod is gone.")
+@optional_timeout
 @overrides_option
 @write_options("steer-run", save_config=True)
 @click.pass_obj
@@ -120,8 +125,6 @@ def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, 
     if write_flags.dry_run == "client":
         for document in documents:
             write_flags.print_result(write_flags.prepared(document), "created")
-            if document is not pod and write_flags.output == "yaml":
-                click.echo("---")
         return 0
 
     async def work(client: AsyncClient) -> int:
@@ -136,7 +139,7 @@ def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, 
             return await _attach_until_exit(session, client, pod["metadata"]["name"], options)
         finally:
             if options["rm"]:
-                await _delete_objects(session, client, documents, quiet=options["quiet"])
+                await _delete_objects(session, client, documents, options)
 
     return session.run(work)
 
@@ -174,10 +177,20 @@ async def _wait_for_pod(session: Session, client: AsyncClient, name: str, *, or_
     raise AssertionError("the watch ended unexpectedly")
 
 
-async def _delete_objects(session: Session, client: AsyncClient, documents: list[Document], *, quiet: bool) -> None:
+async def _delete_objects(
+    session: Session, client: AsyncClient, documents: list[Document], options: dict[str, Any]
+) -> None:
     kinds = [await session.kind(client, document["kind"]) for document in documents]
     selected = [
         (Target(info, (document["metadata"]["name"],)), session.namespace)
         for info, document in zip(kinds, documents, strict=True)
     ]
-    await Deletion(missing_is_fine=True, quiet=quiet).run(session, client, selected)
+    deletion = Deletion(
+        options["cascade"],
+        0 if options["force"] else options["grace_period"],
+        wait=options["wait"],
+        timeout=options["timeout"],
+        missing_is_fine=True,
+        quiet=options["quiet"],
+    )
+    await deletion.run(session, client, selected)

@@ -11,7 +11,8 @@ import click
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.types import Node
-from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
+from steersman_cli.commands.objects.get import all_namespaces_option, fields_option, selector_option
+from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.output import headers_option, print_rows
 from steersman_cli.framework.session import Session
 
@@ -55,9 +56,13 @@ def top() -> None:
 
 @top.command(name="nodes")
 @click.argument("name", required=False, default="", metavar="[NODE]")
+@click.option(
+    "--show-capacity", is_flag=True, help="Show percentages of the capacity, not of the allocatable resources."
+)
 @selector_option
 @sort_option
 @headers_option
+@ignored_option("--use-protocol-buffers", is_flag=True)
 @click.pass_obj
 def nodes(session: Session, /, name: str, **options: Any) -> None:
     """Show the CPU and memory usage of nodes.
@@ -74,7 +79,10 @@ def nodes(session: Session, /, name: str, **options: Any) -> None:
 async def _nodes(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> None:
     metrics = await _documents(session, client, "NodeMetrics", "", name, options["selector"])
     node_list = await client.list(Node, labels=options["selector"], timeout=session.timeout)
-    allocatable = {node.name: node.status.allocatable for node in node_list.items}
+    allocatable = {
+        node.name: node.status.capacity if options["show_capacity"] else node.status.allocatable
+        for node in node_list.items
+    }
     rows = []
     for document in _sorted(metrics, options["sort_by"]):
         usage = _usage_of(document)
@@ -93,11 +101,13 @@ async def _nodes(session: Session, client: AsyncClient, name: str, options: dict
 @top.command(name="pods")
 @click.argument("name", required=False, default="", metavar="[POD]")
 @selector_option
+@fields_option
 @all_namespaces_option
 @click.option("--containers", is_flag=True, help="Show the usage of each container.")
 @click.option("--sum", "total", is_flag=True, help="Print the total usage.")
 @sort_option
 @headers_option
+@ignored_option("--use-protocol-buffers", is_flag=True)
 @click.pass_obj
 def pods(session: Session, /, name: str, **options: Any) -> None:
     """Show the CPU and memory usage of pods.
@@ -116,8 +126,17 @@ async def _pods(session: Session, client: AsyncClient, name: str, options: dict[
         raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
     namespace = "" if everywhere else session.namespace
     metrics = await _documents(session, client, "PodMetrics", namespace, name, options["selector"])
+    fields = options["field_selector"]
+    if fields:
+        matching = await client.list(
+            "v1/Pod", namespace, labels=options["selector"], fields=fields, timeout=session.timeout
+        )
+        keys = {(pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in matching}
+        metrics = [each for each in metrics if (each["metadata"]["namespace"], each["metadata"]["name"]) in keys]
     if not metrics:
-        pod_list = await client.list("v1/Pod", namespace, labels=options["selector"], timeout=session.timeout)
+        pod_list = await client.list(
+            "v1/Pod", namespace, labels=options["selector"], fields=fields, timeout=session.timeout
+        )
         if len(pod_list):
             raise click.ClickException(NO_METRICS_YET)
         click.echo("No resources found" + (f" in {namespace} namespace." if namespace else ""), err=True)

@@ -7,38 +7,37 @@ forecast, and then on the cluster.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, Literal
 
 import click
 import msgspec
 
-from steersman._client.rollouts import WORKLOADS, Workload
-from steersman._mergepatch import create_merge_patch
+from steersman._client.rollouts import WORKLOADS
 from steersman.answers import Patch
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.manifests import parsed_text
-from steersman.v1 import objects_pb2 as pb
-from steersman_cli.commands.admin.drain import drain_node
+from steersman_cli.commands.admin.drain import drain_node, mark_unschedulable
 from steersman_cli.commands.insight.fix import RESTART_NEEDED, apply_fix
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
-from steersman_cli.commands.workloads.rollout import restart_workload
-from steersman_cli.commands.workloads.rollout_history import roll_back
+from steersman_cli.commands.workloads.rollout import mark_restarted
+from steersman_cli.commands.workloads.rollout_history import Rollback
 from steersman_cli.compose import _unsaved
 from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
+from steersman_cli.framework.merging import EditConflictError, apply_edit
 from steersman_cli.framework.session import Session, label_of
+from steersman_cli.framework.updates import Change, Update, update_object
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
 from steersman_common.text.shell import shell_command
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated
-EDIT_ATTEMPTS: Final = 10  # controllers may write the status between an edit's read and its write
 MAX_OWNERS: Final = 4  # owner references can form a cycle
 SOURCE: Final = "the YAML"  # the name of the editor's text in error messages
 
@@ -139,15 +138,15 @@ class _ObjectAction(_Action, frozen=True, kw_only=True):
             raise click.ClickException(f"{self.kind} {self.name} was deleted and created again: reload the page")
         return document
 
-    async def read_workload(self, client: AsyncClient) -> Workload:
+    def check_has_rollouts(self) -> None:
         if self.api_version != "apps/v1" or self.kind not in WORKLOADS:
             raise click.ClickException(f"a {self.kind} has no rollouts")
-        return WORKLOADS[self.kind].from_dict(await self.read(client))
 
-    async def patch(self, client: AsyncClient, patch: Document, subresource: str = "") -> list[str]:
-        request = client.patch_request(self.type, self.name, patch, self.namespace, subresource=subresource)
-        request.options.field_validation = pb.WriteOptions.STRICT
-        return list((await client.transport.unary("Objects", "Patch", request)).warnings)
+    async def update(self, client: AsyncClient, change: Change, subresource: str = "") -> Update:
+        options = client.options(validation="STRICT")
+        return await update_object(
+            client, self.type, self.name, self.namespace, change, subresource=subresource, uid=self.uid, options=options
+        )
 
 
 class Scale(_ObjectAction, frozen=True, tag="scale"):
@@ -163,15 +162,16 @@ class Scale(_ObjectAction, frozen=True, tag="scale"):
                 if self.replicas and (target["kind"], target["name"]) == (self.kind, self.name):  # 0 turns it off
                     name = f"HorizontalPodAutoscaler {autoscaler['metadata']['name']}"
                     warnings.append(Manager(name, "its minReplicas or maxReplicas").warning)
-        return warnings + await self.patch(client, {"spec": {"replicas": self.replicas}}, "scale")
+        update = await self.update(client, lambda scale: scale.update(spec={"replicas": self.replicas}), "scale")
+        return [*warnings, *update.warnings]
 
 
 class Restart(_ObjectAction, frozen=True, tag="restart"):
     """`steer rollout restart`."""
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        await restart_workload(client, await self.read_workload(client))
-        return []
+        self.check_has_rollouts()
+        return list((await self.update(client, mark_restarted)).warnings)
 
 
 class RollBack(_ObjectAction, frozen=True, tag="rollback"):
@@ -180,9 +180,9 @@ class RollBack(_ObjectAction, frozen=True, tag="rollback"):
     revision: int = 0
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        workload = await self.read_workload(client)
-        await roll_back(client, workload, self.revision)
-        return await _revert_warnings(client, workload.to_dict())
+        self.check_has_rollouts()
+        update = await self.update(client, Rollback(client, self.revision).change)
+        return [*await _revert_warnings(client, update.before), *update.warnings]
 
 
 class Delete(_ObjectAction, frozen=True, tag="delete"):
@@ -200,8 +200,8 @@ class Cordon(_ObjectAction, frozen=True, tag="cordon"):
     unschedulable: bool
 
     async def perform(self, client: AsyncClient) -> list[str]:
-        await self.read(client)
-        return await self.patch(client, {"spec": {"unschedulable": self.unschedulable or None}})
+        update = await self.update(client, partial(mark_unschedulable, unschedulable=self.unschedulable))
+        return list(update.warnings)
 
 
 class Drain(_ObjectAction, frozen=True, tag="drain"):
@@ -245,40 +245,14 @@ class Edit(_ObjectAction, frozen=True, tag="edit"):
             raise click.ClickException(
                 "an edit cannot change apiVersion, kind, name or namespace. To create a copy, use Apply YAML"
             )
-        patch = create_merge_patch(original, edited)
-        attempts_left = EDIT_ATTEMPTS
-        while True:
-            current = await self.read(client)
-            if conflicts := list(conflicting_fields(patch, original, current)):
-                raise click.ClickException(
-                    f"{', '.join(conflicts)} changed in the cluster while you were editing. Copy your text, cancel the "
-                    "edit, and edit again"
-                )
-            metadata = patch.get("metadata", {}) | {"resourceVersion": current["metadata"]["resourceVersion"]}
-            warnings = _repeated_keys(self.text) + await _revert_warnings(client, current)
-            try:
-                return warnings + await self.patch(client, patch | {"metadata": metadata})
-            except ApiError as error:
-                attempts_left -= 1
-                if error.reason != "Conflict" or not attempts_left:
-                    raise
+        try:
+            update = await self.update(client, partial(apply_edit, original, edited))
+        except EditConflictError as error:
+            raise click.ClickException(f"{error.message}. Copy your text, cancel the edit, and edit again") from None
+        return [*_repeated_keys(self.text), *await _revert_warnings(client, update.before), *update.warnings]
 
 
 Action = Apply | Fix | Compose | Scale | Restart | RollBack | Delete | Cordon | Drain | RunNow | Edit
-
-
-def conflicting_fields(patch: Document, original: Any, current: Any, prefix: str = "") -> Iterator[str]:
-    """The fields of a merge patch that someone else has set to a third value. A list counts as one field.
-
-    >>> list(conflicting_fields({"a": {"b": 2, "c": 2}}, {"a": {"b": 1, "c": 1}}, {"a": {"b": 3, "c": 2, "d": 4}}))
-    ['a.b']
-    """
-    for key, value in patch.items():
-        before, now = (side.get(key) if isinstance(side, dict) else None for side in (original, current))
-        if isinstance(value, dict):
-            yield from conflicting_fields(value, before, now, f"{prefix}{key}.")
-        elif now not in (before, value):
-            yield f"{prefix}{key}"
 
 
 async def _revert_warnings(client: AsyncClient, document: Document) -> list[str]:

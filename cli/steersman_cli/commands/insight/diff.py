@@ -18,11 +18,20 @@ from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
-from steersman_cli.formats.documents import print_documents
+from steersman_cli.formats.documents import managed_fields_option, print_documents
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.options import ignored_option
 from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_data, print_rows
-from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target, targets
+from steersman_cli.framework.session import (
+    FIELD_MANAGER,
+    Session,
+    Target,
+    label_of,
+    namespace_for,
+    single_target,
+    targets,
+)
 from steersman_cli.framework.yamltext import yaml_text
 from steersman_common.changes import IGNORED, LAST_APPLIED, changes
 from steersman_common.notfound import ignoring
@@ -59,6 +68,11 @@ Pair = tuple[Document | None, Document | None]
 @all_namespaces_option
 @formats_option("diff", *DATA_FORMATS, default="diff")
 @click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to color the diff.")
+@click.option(
+    "--field-manager", default=FIELD_MANAGER, metavar="NAME", help="With -f, the manager of the applied fields."
+)
+@managed_fields_option
+@ignored_option("--concurrency")
 @click.pass_obj
 def diff(
     session: Session,
@@ -99,7 +113,7 @@ def diff(
         print_data(output, [change_document(*pair) for pair in differences])
     else:
         for pair in differences:
-            for line in map(printable, unified(*pair)):
+            for line in map(printable, unified(*pair, managed=options["show_managed_fields"])):
                 click.echo(coloured(line) if color != "never" else line, color=True if color == "always" else None)
     return 1 if differences else 0
 
@@ -116,6 +130,7 @@ async def _pairs_for_manifests(
             dry_run=True,
             server_side=options["server_side"],
             force=options["force_conflicts"],
+            field_manager=options["field_manager"],
             timeout=session.timeout,
         )
         live = None
@@ -216,21 +231,26 @@ def _field(path: str, before: Any, after: Any) -> Document:
     return field
 
 
-def unified(old: Document | None, new: Document | None) -> Iterator[str]:
+def unified(old: Document | None, new: Document | None, *, managed: bool = False) -> Iterator[str]:
     """The difference as lines of a unified diff of YAML."""
     document = new or old
     assert document is not None
     api_version, kind, namespace, name = identity(document)
     label = label_of(api_version, kind, name) + (f" (namespace {namespace})" if namespace else "")
     versions = (masked(old, new) if old else None, masked(new, old, "after") if new else None)
-    sides = [yaml_text(_without_volatile_metadata(side)).splitlines() if side is not None else [] for side in versions]
+    sides = [
+        yaml_text(_without_volatile_metadata(side, managed=managed)).splitlines() if side is not None else []
+        for side in versions
+    ]
     names = [label if side is not None else "/dev/null" for side in (old, new)]
     return difflib.unified_diff(sides[0], sides[1], names[0], names[1], lineterm="")
 
 
-def _without_volatile_metadata(document: Document) -> Document:
+def _without_volatile_metadata(document: Document, *, managed: bool) -> Document:
     """Drop the metadata that every write changes, and the last-applied annotation."""
     metadata = {key: value for key, value in document["metadata"].items() if f"metadata.{key}" not in IGNORED}
+    if managed and "managedFields" in document["metadata"]:
+        metadata["managedFields"] = document["metadata"]["managedFields"]
     annotations = {
         key: value for key, value in (metadata.pop("annotations", None) or {}).items() if key != LAST_APPLIED
     }

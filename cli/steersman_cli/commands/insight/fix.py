@@ -13,20 +13,19 @@ from steersman.answers import Answer, Patch
 from steersman.client import AsyncClient
 from steersman.clock import Clock, SystemClock
 from steersman.document import Document
-from steersman.errors import ApiError
 from steersman.simulation import simulate
 from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
+from steersman_cli.framework.updates import retry_on_conflict, update_object
 from steersman_common import valuetraps
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command
 from steersman_common.text.terminal import printable
 
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
-ATTEMPTS: Final = 10  # controllers may write the status between the read and the write
 DELETION_TIMEOUT_S: Final = 120.0  # after the pod's grace period
 REPLACED_KINDS: Final = ("Pod", "ReplicaSet", "Job")  # a fix to their workload creates new ones
 POLL_S: Final = 2.0
@@ -50,30 +49,35 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
     for line in session.run(lambda client: _forecast(client, patch)):
         print_line(f"  {line}")
     confirm("Apply this fix?", yes=yes)
+    session.run(lambda client: _apply_and_report(client, patch))
 
-    async def apply(client: AsyncClient) -> None:
-        transport = client.transport
-        assert isinstance(transport, CommandTransport)
 
-        undo: list[str] = []
+async def _apply_and_report(client: AsyncClient, patch: Patch) -> None:
+    """Apply a patch, and print the commands that undo it.
 
-        def deleted() -> None:
-            undo.append(
-                shell_command("steer wait {} --for delete --timeout 10m", _label(patch), namespace=target.namespace)
-            )
-            undo.append(shell_command("steer undo {}", transport.first_revision))
-            transport.first_revision = 0  # start a second change, because undo cannot revert a replacement in one step
-            click.echo(f"Waiting for {_label(patch)} to stop. If this fails, run: {undo[-1]}", err=True)
-
-        print_warnings(await apply_fix(client, patch, deleted))
-        click.echo(f"{_label(patch)} {'recreated' if patch.recreate else 'patched'}")
-        if patch.next_steps:
-            click.echo("\n  ".join([RESTART_NEEDED, *map(printable, patch.next_steps)]))
-        click.echo(
-            "To undo this change:\n  " + " && ".join([shell_command("steer undo {}", transport.first_revision), *undo])
-        )
-
-    session.run(apply)
+    A deletion and the creation after it are recorded as two changes, because undo cannot revert both in one step.
+    """
+    transport = client.transport
+    assert isinstance(transport, CommandTransport)
+    label = _label(patch)
+    if patch.recreate:
+        old, warnings = await _delete_original(client, patch)
+        undo_deletion = shell_command("steer undo {}", transport.end_change())
+        click.echo(f"Waiting for {label} to stop. If this fails, run: {undo_deletion}", err=True)
+        await _create_replacement(client, patch, old)
+        undo_commands = [
+            shell_command("steer undo {}", transport.end_change()),
+            shell_command("steer wait {} --for delete --timeout 10m", label, namespace=patch.object.namespace),
+            undo_deletion,
+        ]
+    else:
+        warnings = await _patch_in_place(client, patch)
+        undo_commands = [shell_command("steer undo {}", transport.end_change())]
+    print_warnings(warnings)
+    click.echo(f"{label} {'recreated' if patch.recreate else 'patched'}")
+    if patch.next_steps:
+        click.echo("\n  ".join([RESTART_NEEDED, *map(printable, patch.next_steps)]))
+    click.echo("To undo this change:\n  " + " && ".join(undo_commands))
 
 
 async def outcome(
@@ -114,29 +118,33 @@ async def _forecast(client: AsyncClient, patch: Patch) -> list[str]:
     return [*effects, *(f"Assumed: {assumption}." for assumption in forecast.assumptions)]
 
 
-async def apply_fix(client: AsyncClient, patch: Patch, on_deleted: Callable[[], None] = lambda: None) -> list[str]:
+async def apply_fix(client: AsyncClient, patch: Patch) -> list[str]:
     """Apply a patch unless its object has changed, and return the warnings. Raises ApiError, click.ClickException."""
-    target, attempts_left = patch.object, ATTEMPTS
-    kind = f"{target.api_version}/{target.kind}"
-    while True:
-        current: Document = await client.get(kind, target.name, target.namespace)
-        metadata = current["metadata"]
-        field, offered_version = (
-            ("generation", patch.generation) if patch.generation else ("resourceVersion", target.resource_version)
-        )
-        if (metadata["uid"], metadata.get(field)) != (target.uid, offered_version):
-            raise click.ClickException(f"{_label(patch)} has changed since this fix was offered: ask why again")
-        try:
-            if patch.recreate:
-                return await _recreate(client, kind, patch, current, on_deleted)
-            body = _repaired(current, patch) if patch.repairs else patch.body
-            body = body | {"metadata": body.get("metadata", {}) | {"resourceVersion": metadata["resourceVersion"]}}
-            request = client.patch_request(kind, target.name, body, target.namespace, format="strategic")
-            return list((await client.transport.unary("Objects", "Patch", request)).warnings)
-        except ApiError as error:
-            attempts_left -= 1
-            if error.reason != "Conflict" or not attempts_left:
-                raise
+    if not patch.recreate:
+        return await _patch_in_place(client, patch)
+    old, warnings = await _delete_original(client, patch)
+    await _create_replacement(client, patch, old)
+    return warnings
+
+
+def _check_unchanged(current: Document, patch: Patch) -> None:
+    """Refuse an object that has changed since the patch was made. If it has a generation, its status may change."""
+    metadata = current["metadata"]
+    if patch.generation:
+        is_same_version = metadata.get("generation") == patch.generation
+    else:
+        is_same_version = metadata["resourceVersion"] == patch.object.resource_version
+    if metadata["uid"] != patch.object.uid or not is_same_version:
+        raise click.ClickException(f"{_label(patch)} has changed since this fix was offered: ask why again")
+
+
+async def _patch_in_place(client: AsyncClient, patch: Patch) -> list[str]:
+    def strategic_patch(current: Document) -> Document:
+        _check_unchanged(current, patch)
+        return _repaired(current, patch) if patch.repairs else patch.body
+
+    update = await update_object(client, _kind(patch), patch.object.name, patch.object.namespace, strategic_patch)
+    return list(update.warnings)
 
 
 def _repaired(current: Document, patch: Patch) -> Document:
@@ -149,23 +157,36 @@ def _repaired(current: Document, patch: Patch) -> Document:
     return {"data": data}
 
 
-async def _recreate(
-    client: AsyncClient, kind: str, patch: Patch, current: Document, on_deleted: Callable[[], None]
-) -> list[str]:
-    """Replace an object. A dry run comes first, so that nothing is deleted if admission refuses the new object."""
+async def _delete_original(client: AsyncClient, patch: Patch) -> tuple[Document, list[str]]:
+    """Return the deleted object and the warnings. Nothing is deleted if admission refuses the replacement."""
     target = patch.object
-    with ignoring("AlreadyExists"):
-        await client.create(patch.body, namespace=target.namespace, dry_run=True)
-    revision = int(current["metadata"]["resourceVersion"])
-    result = await client.delete(kind, target.name, target.namespace, propagation="Background", revision=revision)
-    on_deleted()
-    timeout = current["spec"].get("terminationGracePeriodSeconds", 0) + DELETION_TIMEOUT_S
+
+    async def attempt() -> tuple[Document, list[str]]:
+        current: Document = await client.get(_kind(patch), target.name, target.namespace)
+        _check_unchanged(current, patch)
+        with ignoring("AlreadyExists"):
+            await client.create(patch.body, namespace=target.namespace, dry_run=True)
+        revision = int(current["metadata"]["resourceVersion"])
+        result = await client.delete(
+            _kind(patch), target.name, target.namespace, propagation="Background", revision=revision
+        )
+        return current, list(result.warnings)
+
+    return await retry_on_conflict(attempt)
+
+
+async def _create_replacement(client: AsyncClient, patch: Patch, old: Document) -> None:
+    target = patch.object
+    timeout = old["spec"].get("terminationGracePeriodSeconds", 0) + DELETION_TIMEOUT_S
     try:
-        await client.wait_for_deletion(kind, target.name, target.namespace, uid=target.uid, timeout=timeout)
+        await client.wait_for_deletion(_kind(patch), target.name, target.namespace, uid=target.uid, timeout=timeout)
     except TimeoutError:
         raise click.ClickException(f"{_label(patch)} is still terminating, and was not created again") from None
     await client.create(patch.body, namespace=target.namespace)
-    return list(result.warnings)
+
+
+def _kind(patch: Patch) -> str:
+    return f"{patch.object.api_version}/{patch.object.kind}"
 
 
 def _label(patch: Patch) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from dataclasses import replace as with_fields
 from typing import Any, Final
 
 import click
@@ -21,47 +23,65 @@ from steersman_cli.framework.manifests import (
     recursive_option,
     targets_of,
 )
+from steersman_cli.framework.merging import overwritten_fields
+from steersman_cli.framework.options import ignored_option, option_group
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 from steersman_cli.framework.units import duration_option
+from steersman_common.changes import LAST_APPLIED
+from steersman_common.notfound import or_none
 
-VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
 _OUTCOME_WORDS: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
-validate_option = click.option(
-    "--validate",
-    type=click.Choice(list(VALIDATIONS)),
-    default="strict",
-    help="How to handle unknown or duplicate fields: fail (strict), warn, or ignore them.  [default: strict]",
+force_options = option_group(
+    cascade_option,
+    grace_option,
+    duration_option(
+        "--timeout",
+        default=0.0,
+        text="With --force, how long to wait for the old objects to be deleted. 0 means no limit.",
+    ),
+    ignored_option("--wait", is_flag=True),  # --force always waits, also in kubectl
 )
-
-
-LAST_APPLIED: Final = {
+SUBCOMMANDS: Final = {
     "edit-last-applied": "objects.lastapplied",
     "set-last-applied": "objects.lastapplied",
     "view-last-applied": "objects.lastapplied",
 }
 
 
-@click.group(cls=LazyGroup, modules=LAST_APPLIED, invoke_without_command=True)
+@click.group(cls=LazyGroup, modules=SUBCOMMANDS, invoke_without_command=True)
 @files_option
 @recursive_option
 @selector_option
-@write_options(FIELD_MANAGER)
-@validate_option
+@write_options(FIELD_MANAGER, validate=True)
 @click.option("--server-side", is_flag=True, help="Use server-side apply, which tracks the owner of each field.")
 @click.option(
     "--force-conflicts", is_flag=True, help="With --server-side, take ownership of fields that other managers own."
 )
+@click.option(
+    "--force", is_flag=True, help="Delete and recreate an object if it cannot be updated, as `replace --force` does."
+)
+@force_options
+@click.option(
+    "--overwrite/--no-overwrite",
+    default=True,
+    help="Overwrite fields that have changed since the last apply.  [default: overwrite]",
+)
+@click.option(
+    "--subresource", type=click.Choice(["status", "scale"]), help="With --server-side, apply to this subresource."
+)
+@ignored_option("--openapi-patch", is_flag=True)
 @click.pass_context
 def apply(
     context: click.Context,
+    /,
     files: tuple[str, ...],
     recursive: bool,
     selector: str,
     write_flags: WriteOptions,
-    validate: str,
     server_side: bool,
     force_conflicts: bool,
+    **options: Any,
 ) -> int:
     """Create or update objects from manifests.
 
@@ -79,21 +99,53 @@ def apply(
         raise click.ClickException(
             "--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)"
         )
+    if options["force"] and server_side:
+        raise click.ClickException("--force cannot be used with --server-side")
+    if options["force"] and write_flags.dry_run == "server":
+        raise click.ClickException("--dry-run=server cannot be used with --force")
+    if options["subresource"] and not server_side:
+        raise click.ClickException("--subresource can only be specified for --server-side")
     session: Session = context.obj
+
+    async def apply_subresource(client: AsyncClient, manifest: Manifest) -> None:
+        ((target, namespace),) = await targets_of(session, client, [manifest])
+        request = client.patch_request(
+            target.key, manifest.name, manifest.document, namespace, subresource=options["subresource"]
+        )
+        request.format = pb.PatchRequest.APPLY
+        request.force = force_conflicts
+        request.options.CopyFrom(write_flags.options(client))
+        write_flags.print_result(await send_write(session, client, "Patch", request), "serverside-applied")
+
+    async def recreate(client: AsyncClient, manifest: Manifest) -> None:
+        deletion = Deletion(
+            options["cascade"], options["grace_period"], timeout=options["timeout"], missing_is_fine=True, quiet=True
+        )
+        flags = with_fields(write_flags, save_config=True)
+        if await Recreation(session, client, flags, deletion, "configured").run([manifest]):
+            raise click.ClickException(f"{manifest.document['kind']} {manifest.name} was not recreated")
 
     async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
         check_namespace(session, manifest.document)
+        if options["subresource"]:
+            await apply_subresource(client, manifest)
+            return
+        if not options["overwrite"] and not server_side:
+            await _check_nothing_is_overwritten(session, client, manifest)
         (result,) = await client.apply(
             [manifest.document],
             namespace=session.namespace,
             dry_run=write_flags.dry_run != "none",  # only the server can tell what would change
-            validation=VALIDATIONS[validate],
+            validation=write_flags.validation,
             server_side=server_side,
             force=force_conflicts,
             field_manager=write_flags.field_manager,
             timeout=session.timeout,
         )
         print_warnings(result.warnings)
+        if options["force"] and result.error is not None and result.error.reason == "Invalid":
+            await recreate(client, manifest)
+            return
         if server_side and result.error is not None and result.error.reason == "Conflict":
             raise click.ClickException(
                 f"{result.error.message}\nRemove these fields from the manifest, set them to their current values, "
@@ -118,17 +170,26 @@ def apply(
     return session.run(work)
 
 
+async def _check_nothing_is_overwritten(session: Session, client: AsyncClient, manifest: Manifest) -> None:
+    """Refuse a manifest that would revert a change made since the last apply. Raises click.ClickException."""
+    ((target, namespace),) = await targets_of(session, client, [manifest])
+    live = await or_none(client.get(target.key, manifest.name, namespace, timeout=session.timeout))
+    if live is None:
+        return
+    applied = json.loads(live["metadata"].get("annotations", {}).get(LAST_APPLIED) or "{}")
+    (planned,) = await client.apply([manifest.document], namespace=session.namespace, dry_run=True, validation="IGNORE")
+    if planned.error is None and (fields := list(overwritten_fields(applied, live, planned.document))):
+        raise click.ClickException(
+            f"{target.resource}/{manifest.name}: {', '.join(fields)} changed since the last apply, and --overwrite is false"
+        )
+
+
 @click.command()
 @files_option
 @recursive_option
-@write_options("steer-replace", save_config=True)
-@validate_option
+@write_options("steer-replace", save_config=True, validate=True)
 @click.option("--force", is_flag=True, help="Delete the objects and recreate them.")
-@cascade_option
-@grace_option
-@duration_option(
-    "--timeout", default=0.0, text="With --force, how long to wait for the old objects to be deleted. 0 means no limit."
-)
+@force_options
 @click.option(
     "--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this subresource."
 )
@@ -139,7 +200,6 @@ def replace(
     files: tuple[str, ...],
     recursive: bool,
     write_flags: WriteOptions,
-    validate: str,
     force: bool,
     subresource: str | None,
     **deletion: Any,
@@ -169,7 +229,7 @@ def replace(
         document = write_flags.prepared(document)
         request = pb.UpdateRequest(
             object=pb.Object(json=encode(document)),
-            options=write_flags.options(client, VALIDATIONS[validate]),
+            options=write_flags.options(client),
             subresource=subresource or "",
         )
         write_flags.print_result(await send_write(session, client, "Update", request), "replaced")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -16,7 +17,7 @@ from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.manifests import select_manifests
 from steersman_cli.framework.options import dry_run_option
 from steersman_cli.framework.output import print_line, print_warnings
-from steersman_cli.framework.session import Session, Target, qualified
+from steersman_cli.framework.session import Session, Target, label_of, qualified
 from steersman_cli.framework.units import GRACE_PERIOD, optional_timeout
 
 FORCE_WARNING: Final = (
@@ -129,6 +130,7 @@ class Deletion:
 @click.option(
     "--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist. Implied by --all and selectors."
 )
+@click.option("-i", "--interactive", is_flag=True, help="List the objects, and ask before deleting them.")
 @dry_run_option(client=False)
 @output_option()
 @click.pass_obj
@@ -173,6 +175,18 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
             raise click.ClickException("You must provide one or more resources by argument or filename")
         if not selected:
             click.echo("No resources found", err=True)
+        elif options["interactive"] and not _is_confirmed(selected):
+            click.echo("deletion is cancelled")
+            return 0
         return await deletion.run(session, client, selected, sources)
 
     return session.run(work)
+
+
+def _is_confirmed(selected: Selection) -> bool:
+    """Ask as kubectl does, which also takes the answer from a pipe."""
+    click.echo(f"You are about to delete the following {len(selected)} resource(s):")
+    for target, _ in selected:
+        print_line(label_of(target.info.api_version, target.info.kind, target.names[0]))
+    click.echo("Do you want to continue? (y/N): ", nl=False)
+    return sys.stdin.readline().strip().lower() == "y"

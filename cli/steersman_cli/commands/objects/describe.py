@@ -5,10 +5,14 @@ from __future__ import annotations
 import click
 
 from steersman._client.reads import Reads
+from steersman.document import Document
+from steersman.errors import ApiError
 from steersman_cli.commands.objects.descriptions import description
 from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
 from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
-from steersman_cli.framework.session import Session, namespace_for, targets
+from steersman_cli.framework.options import chunk_size_option
+from steersman_cli.framework.session import Session, Target, namespace_for, targets
+from steersman_common.notfound import ignoring
 
 
 @click.command()
@@ -17,6 +21,8 @@ from steersman_cli.framework.session import Session, namespace_for, targets
 @recursive_option
 @selector_option
 @all_namespaces_option
+@click.option("--show-events/--no-show-events", default=True, help="Show the events of each object.  [default: show]")
+@chunk_size_option
 @click.pass_obj
 def describe(
     session: Session,
@@ -25,6 +31,7 @@ def describe(
     recursive: bool,
     selector: str,
     all_namespaces: bool,
+    show_events: bool,
 ) -> None:
     """Show the details of objects, including their events.
 
@@ -47,15 +54,28 @@ def describe(
         printed = 0
         for target, namespace in selected:
             if target.names:
-                documents = [await client.get(target.key, name, namespace) for name in target.names]
+                documents = [each for name in target.names for each in await _named(client, target, name, namespace)]
             else:
                 documents = list((await client.list(target.key, namespace, labels=selector)).items)
             for document in documents:
                 if printed:
                     click.echo("\n")
-                click.echo(await description(client, document), nl=False)
+                click.echo(await description(client, document, show_events=show_events), nl=False)
                 printed += 1
         if not printed:
             click.echo(f"No resources found in {session.namespace} namespace.", err=True)
 
     session.read(work)
+
+
+async def _named(client: Reads, target: Target, name: str, namespace: str) -> list[Document]:
+    """Return the object of that name or, as in kubectl, the objects whose names start with it. Raises ApiError."""
+    try:
+        return [await client.get(target.key, name, namespace)]
+    except ApiError as error:
+        if error.reason == "NotFound":
+            with ignoring("Forbidden"):
+                listed = await client.list(target.key, namespace)
+                if matching := [each for each in listed.items if each["metadata"]["name"].startswith(name)]:
+                    return matching
+        raise

@@ -11,7 +11,7 @@ from steersman import config as configuration
 from steersman.kubeconfig import server_of
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import print_documents
-from steersman_cli.framework.options import list_option
+from steersman_cli.framework.options import ignored_option, list_option
 from steersman_cli.framework.output import DATA_FORMATS, formats_option, headers_option, print_rows
 from steersman_cli.framework.process import program
 from steersman_cli.framework.session import Session, Target
@@ -34,6 +34,7 @@ def _group(info: pb.KindInfo) -> str:
 @list_option("--categories", text="Limit to resources in all of these categories.")
 @list_option("--verbs", text="Limit to resources that support all of these verbs.")
 @click.option("--sort-by", type=click.Choice(["name", "kind"]), help="Sort by name or kind instead of by API group.")
+@ignored_option("--cached", is_flag=True)
 @click.pass_obj
 def api_resources(
     session: Session,

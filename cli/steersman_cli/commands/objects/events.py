@@ -7,7 +7,8 @@ from typing import Any
 import click
 
 from steersman_cli.commands.objects.get import all_namespaces_option, get
-from steersman_cli.formats.documents import output_option
+from steersman_cli.formats.documents import managed_fields_option, output_option
+from steersman_cli.framework.options import chunk_size_option
 from steersman_cli.framework.output import headers_option
 from steersman_cli.framework.session import Session, targets
 
@@ -18,6 +19,8 @@ from steersman_cli.framework.session import Session, targets
 @click.option("--types", default="", help="Show only events of this type: Normal or Warning.")
 @click.option("-w", "--watch", is_flag=True, help="After listing the events, watch for more.")
 @output_option("wide")
+@managed_fields_option
+@chunk_size_option
 @headers_option
 @click.pass_context
 def events(context: click.Context, /, subject: str, types: str, watch: bool, **options: Any) -> int:

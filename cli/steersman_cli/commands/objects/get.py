@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from typing import Any, TypeVar
 
 import click
 import msgspec
 
 from steersman._client.reads import Reads
+from steersman.clock import SystemClock
 from steersman.document import Document
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.errors import print_errors
 from steersman_cli.framework.manifests import files_option, recursive_option, select_manifests
+from steersman_cli.framework.options import chunk_size_option
 from steersman_cli.framework.output import headers_option, print_rows, print_warnings, rows_of
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
@@ -57,7 +59,12 @@ all_namespaces_option = click.option("-A", "--all-namespaces", is_flag=True, hel
     "--subresource", type=click.Choice(["status", "scale"]), help="Show this subresource instead of the object."
 )
 @click.option("--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist.")
-@click.option("--chunk-size", hidden=True, help="Accepted for compatibility with kubectl. It has no effect.")
+@chunk_size_option
+@click.option(
+    "--server-print/--no-server-print",
+    default=True,
+    help="Show the kind's own columns, not only the name and age.  [default: show]",
+)
 @click.option(
     "--at",
     default="",
@@ -262,10 +269,14 @@ def _list_request(target: Target, namespace: str, options: dict[str, Any], name:
     )
 
 
-def print_table(
-    table: Document, options: dict[str, Any], *, namespaces: bool, headers: bool, widths: list[int] | None = None
-) -> None:
+def print_table(table: Document, options: dict[str, Any], *, namespaces: bool, headers: bool) -> None:
     """Print a Table, with the extra columns of --label-columns and --show-labels."""
+    print_rows(_table_rows(table, options, namespaces=namespaces, headers=headers))
+
+
+def _table_rows(table: Document, options: dict[str, Any], *, namespaces: bool, headers: bool) -> list[list[str]]:
+    if not options["server_print"]:
+        _keep_name_and_age(table)
     keys = [key for argument in options["label_columns"] for key in argument.split(",")]
     table["columnDefinitions"] += [{"name": key.rpartition("/")[2]} for key in keys]
     if options["show_labels"]:
@@ -276,7 +287,17 @@ def print_table(
             row["cells"] += [labels.get(key, "") for key in keys]
             if options["show_labels"]:
                 row["cells"].append(",".join(f"{key}={value}" for key, value in sorted(labels.items())) or "<none>")
-    print_rows(rows_of(table, wide=options["output"] == "wide", headers=headers, namespaces=namespaces), widths)
+    return rows_of(table, wide=options["output"] == "wide", headers=headers, namespaces=namespaces)
+
+
+def _keep_name_and_age(table: Document) -> None:
+    from steersman_cli.commands.objects.descriptions.page import age_of  # noqa: PLC0415 - seldom needed
+
+    now = SystemClock().now()
+    table["columnDefinitions"] = [{"name": "Name"}, {"name": "Age"}]
+    for row in table["rows"]:
+        metadata = row["object"]["metadata"]
+        row["cells"] = [metadata["name"], age_of(metadata.get("creationTimestamp"), now)]
 
 
 async def _watch(session: Session, client: Reads, target: Target, namespace: str, options: dict[str, Any]) -> int:
@@ -296,17 +317,19 @@ async def _watch(session: Session, client: Reads, target: Target, namespace: str
         as_table=options["output"] in (None, "wide"),
         revision=revision,
     )
-    show = _event_printer(options, namespaces=options["all_namespaces"] and target.info.namespaced)
+    printer = _EventPrinter(options, namespaces=options["all_namespaces"] and target.info.namespaced)
     while True:
         try:
             async for response in client.transport.stream("Objects", "Watch", request):
                 for event in response.events:
                     if event.kind != pb.WatchEvent.BOOKMARK:
-                        show(pb.WatchEvent.Kind.Name(event.kind), msgspec.json.decode(event.object.json))
-                sys.stdout.flush()
+                        printer.add(pb.WatchEvent.Kind.Name(event.kind), msgspec.json.decode(event.object.json))
                 if response.synced:
                     request.revision = response.revision
+                if request.revision:  # the first rows wait for each other, so that their columns are aligned
+                    printer.flush()
         except ApiError as error:
+            printer.flush()
             if error.reason == "Expired":  # for example, after a change of the kind's definition
                 print_warnings([f"{error}. Starting the watch again"])
                 return await _watch(session, client, target, namespace, options)
@@ -315,22 +338,33 @@ async def _watch(session: Session, client: Reads, target: Target, namespace: str
             await asyncio.sleep(0.5)
 
 
-def _event_printer(options: dict[str, Any], *, namespaces: bool) -> Callable[[str, Document], None]:
-    """Return a function that prints a watch event, given its type and its object or Table."""
-    widths: list[int] = []
+class _EventPrinter:
+    """Prints watch events. The rows up to a `flush` are aligned with each other, and columns never get narrower."""
 
-    def show(event_type: str, document: Document) -> None:
+    def __init__(self, options: dict[str, Any], *, namespaces: bool) -> None:
+        self._options = options
+        self._namespaces = namespaces
+        self._needs_headers = not options["no_headers"]
+        self._rows: list[list[str]] = []
+        self._widths: list[int] = []
+
+    def add(self, event_type: str, document: Document) -> None:
+        """Take an event's type, and its object or Table."""
+        options = self._options
         if options["output"] not in (None, "wide"):
             if options["output_watch_events"]:
                 document = {"type": event_type, "object": document}
             print_documents([document], options["output"], single=True, managed=options["show_managed_fields"])
             return
+        rows = _table_rows(document, options, namespaces=self._namespaces, headers=self._needs_headers)
         if options["output_watch_events"]:
-            document["columnDefinitions"].insert(0, {"name": "Event"})
-            for row in document["rows"]:
-                row["cells"].insert(0, event_type)
-        print_table(
-            document, options, namespaces=namespaces, headers=not widths and not options["no_headers"], widths=widths
-        )
+            for index, row in enumerate(rows):
+                is_header = self._needs_headers and index == 0
+                row.insert(0, "EVENT" if is_header else event_type.ljust(len("MODIFIED")))
+        self._needs_headers = False
+        self._rows += rows
 
-    return show
+    def flush(self) -> None:
+        print_rows(self._rows, self._widths)
+        self._rows = []
+        sys.stdout.flush()

@@ -11,9 +11,11 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
-from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
-from steersman_cli.framework.session import Session, Target
+from steersman_cli.commands.objects.changing import change_selected, resource_version_option
+from steersman_cli.commands.objects.selection import local_option, selection_options, split_changes
+from steersman_cli.commands.objects.writes import WriteOptions, write_options
+from steersman_cli.framework.session import Session
+from steersman_cli.framework.updates import Update
 
 _LABEL_VALUE: Final = re.compile(r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?")
 
@@ -76,7 +78,8 @@ def _command(kind: MetadataField) -> Any:
     @click.argument("words", nargs=-1, metavar="TYPE NAME… KEY=VALUE… [KEY-…]")
     @click.option("--overwrite", is_flag=True, help="Allow existing values to be overwritten.")
     @click.option("--list", "listing", is_flag=True, help=f"Print the resulting {kind.field}.")
-    @click.option("--resource-version", default="", help="Update the object only if it has this resource version.")
+    @resource_version_option
+    @local_option
     @selection_options
     @write_options(f"steer-{kind.noun}", client=True)
     @click.pass_obj
@@ -86,7 +89,6 @@ def _command(kind: MetadataField) -> Any:
         words: tuple[str, ...],
         overwrite: bool,
         listing: bool,
-        resource_version: str,
         write_flags: WriteOptions,
         **options: Any,
     ) -> int:
@@ -94,17 +96,8 @@ def _command(kind: MetadataField) -> Any:
         if not changes and not listing:
             raise click.ClickException(f"at least one {kind.noun} update is required")
 
-        async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
-            (name,) = target.names
-            document = await client.get(target.key, name, namespace, timeout=session.timeout)
+        async def change(_client: AsyncClient | None, document: Document) -> None:
             before: dict[str, str] = document["metadata"].get(kind.field) or {}
-            if changes:
-                document = await change(client, target, document, before)
-            if listing:
-                for key, value in (document["metadata"].get(kind.field) or {}).items():
-                    click.echo(f"{key}={value}")
-
-        async def change(client: AsyncClient, target: Target, document: Document, before: dict[str, str]) -> Document:
             conflicts = [
                 f"'{key}' already has a value ({before[key]})" + ", and --overwrite is false" * (kind is LABELS)
                 for key, value in changes.items()
@@ -112,29 +105,23 @@ def _command(kind: MetadataField) -> Any:
             ]
             if conflicts and not overwrite:
                 raise click.ClickException(kind.conflict_message(conflicts))
+            merged = {key: value for key, value in (before | changes).items() if value is not None}
+            if merged != before:
+                document["metadata"][kind.field] = merged
+
+        def report(update: Update) -> None:
+            before = update.before["metadata"].get(kind.field) or {}
+            after = update.after["metadata"].get(kind.field) or {}
             for key, value in changes.items():
                 if value is None and key not in before and kind is LABELS:
-                    click.echo(f'label "{key}" not found.')
-            metadata: Document = {kind.field: changes}
-            if resource_version:
-                metadata["resourceVersion"] = resource_version
-            merged = {key: value for key, value in {**before, **changes}.items() if value is not None}
-            if write_flags.dry_run == "client":
-                document = {**document, "metadata": {**document["metadata"], kind.field: merged}}
-            elif merged != before or resource_version:
-                namespace = document["metadata"].get("namespace", "")
-                request = client.patch_request(target.key, target.names[0], {"metadata": metadata}, namespace)
-                request.options.CopyFrom(write_flags.options(client))
-                document = await send_write(session, client, "Patch", request)
-            if not listing:
-                write_flags.print_result(document, kind.outcome(before, merged))
-            return document
+                    click.echo(f'label "{key}" not found.', err=bool(write_flags.output))
+            if listing:
+                for key, value in after.items():
+                    click.echo(f"{key}={value}")
+            else:
+                write_flags.print_result(update.after, kind.outcome(before, after))
 
-        async def work(client: AsyncClient) -> int:
-            selected = await select_objects(session, client, what, options)
-            return await run_all(("", handle_object(client, *item)) for item in selected)
-
-        return session.run(work)
+        return change_selected(session, what, options, write_flags, change, report)
 
     command.__doc__ = f"""Update the {kind.field} on objects.
 

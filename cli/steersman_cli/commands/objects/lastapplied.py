@@ -4,26 +4,28 @@ annotation.
 
 from __future__ import annotations
 
-import asyncio
 import json
+from typing import Any
 
 import click
 
 from steersman.client import AsyncClient
 from steersman.document import Document
-from steersman_cli.commands.objects.edit import CANCELLED, run_editor
-from steersman_cli.commands.objects.writes import WriteOptions, last_applied_json, run_all, send_write, write_options
+from steersman_cli.commands.objects.edit import Editable, Editing
+from steersman_cli.commands.objects.get import selector_option
+from steersman_cli.commands.objects.selection import all_option, select_objects
+from steersman_cli.commands.objects.writes import WriteOptions, last_applied_json, run_all, write_options
 from steersman_cli.formats.documents import print_documents
+from steersman_cli.framework.editor import line_endings_option
 from steersman_cli.framework.manifests import (
     files_option,
-    parse_manifests,
     read_manifests,
     recursive_option,
     targets_of,
 )
-from steersman_cli.framework.output import print_line, yaml_option
-from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target
-from steersman_cli.framework.yamltext import yaml_text
+from steersman_cli.framework.merging import apply_edit
+from steersman_cli.framework.output import yaml_option
+from steersman_cli.framework.session import Session, Target
 from steersman_common.changes import LAST_APPLIED
 
 
@@ -33,14 +35,8 @@ def _applied(document: Document) -> Document | None:
     return json.loads(annotation) if annotation else None
 
 
-async def _write_annotation(
-    session: Session, client: AsyncClient, write_flags: WriteOptions, target: Target, namespace: str, manifest: Document
-) -> Document:
-    """Write the annotation; return the object."""
-    patch = {"metadata": {"annotations": {LAST_APPLIED: last_applied_json(manifest, namespace)}}}
-    request = client.patch_request(target.key, target.names[0], patch, namespace)
-    request.options.CopyFrom(write_flags.options(client))
-    return await send_write(session, client, "Patch", request)
+def _set_applied(document: Document, manifest: Document, namespace: str) -> None:
+    document["metadata"].setdefault("annotations", {})[LAST_APPLIED] = last_applied_json(manifest, namespace)
 
 
 def _missing_annotation_error(name: str) -> click.ClickException:
@@ -51,10 +47,14 @@ def _missing_annotation_error(name: str) -> click.ClickException:
 
 
 @click.command()
-@click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
+@click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
+@files_option
+@recursive_option
+@selector_option
+@all_option
 @yaml_option
 @click.pass_obj
-def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> None:
+def view_last_applied(session: Session, /, what: tuple[str, ...], output: str, **options: Any) -> None:
     """Print the last-applied-configuration annotation of an object.
 
     \b
@@ -62,13 +62,13 @@ def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> N
       steer apply view-last-applied deploy/web
     """
 
-    async def ask(client: AsyncClient) -> Document:
-        target, name = await single_target(session, client, what)
-        return await client.get(target.key, name, namespace_for(target.info, session), timeout=session.timeout)
+    async def work(client: AsyncClient) -> None:
+        for target, namespace in await select_objects(session, client, what, options):
+            applied = _applied(await client.get(target.key, target.names[0], namespace, timeout=session.timeout))
+            if applied is not None:
+                print_documents([applied], output, single=True)
 
-    applied = _applied(session.run(ask))
-    if applied is not None:
-        print_documents([applied], output, single=True)
+    session.run(work)
 
 
 @click.command()
@@ -88,12 +88,13 @@ def set_last_applied(
     """
 
     async def change(client: AsyncClient, target: Target, namespace: str, manifest: Document) -> None:
-        document = await client.get(target.key, target.names[0], namespace, timeout=session.timeout)
-        if _applied(document) is None and not create_annotation:
-            raise _missing_annotation_error(target.names[0])
-        write_flags.print_result(
-            await _write_annotation(session, client, write_flags, target, namespace, manifest), "configured"
-        )
+        def annotate(document: Document) -> None:
+            if _applied(document) is None and not create_annotation:
+                raise _missing_annotation_error(target.names[0])
+            _set_applied(document, manifest, namespace)
+
+        update = await write_flags.update(session, client, target, namespace, annotate)
+        write_flags.print_result(update.after, "configured")
 
     async def work(client: AsyncClient) -> int:
         manifests = read_manifests(files, recursive=recursive)
@@ -106,10 +107,13 @@ def set_last_applied(
 
 
 @click.command()
-@click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
-@write_options("steer-apply", client=False)
+@click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
+@files_option
+@recursive_option
+@write_options("steer-apply", client=False, validate=True)
+@line_endings_option
 @click.pass_obj
-def edit_last_applied(session: Session, what: tuple[str, ...], write_flags: WriteOptions) -> None:
+def edit_last_applied(session: Session, /, what: tuple[str, ...], write_flags: WriteOptions, **options: Any) -> None:
     """Edit the last-applied-configuration annotation of an object.
 
     \b
@@ -118,21 +122,22 @@ def edit_last_applied(session: Session, what: tuple[str, ...], write_flags: Writ
     """
 
     async def work(client: AsyncClient) -> None:
-        target, name = await single_target(session, client, what)
-        namespace = namespace_for(target.info, session)
-        document = await client.get(target.key, name, namespace, timeout=session.timeout)
-        applied = _applied(document)
-        if applied is None:
-            raise _missing_annotation_error(name)
-        text = yaml_text(applied)
-        changed = await asyncio.to_thread(run_editor, text)
-        if not changed.strip() or changed == text:
-            print_line(CANCELLED)
-            return
-        (manifest,) = parse_manifests(label_of(document["apiVersion"], document["kind"], name), changed)
-        named_target = Target(target.info, (name,))
-        write_flags.print_result(
-            await _write_annotation(session, client, write_flags, named_target, namespace, manifest.document), "edited"
-        )
+        async def save(item: Editable, edited: Document) -> None:
+            def change(document: Document) -> None:
+                manifest = _applied(document) or {}
+                apply_edit(item.document, edited, manifest)
+                _set_applied(document, manifest, item.namespace)
+
+            update = await write_flags.update(session, client, item.target, item.namespace, change, uid=item.uid)
+            write_flags.print_result(update.after, "edited")
+
+        items = []
+        for target, namespace in await select_objects(session, client, what, options, unnamed=True):
+            document = await client.get(target.key, target.names[0], namespace, timeout=session.timeout)
+            applied = _applied(document)
+            if applied is None:
+                raise _missing_annotation_error(target.names[0])
+            items.append(Editable(target, namespace, document["metadata"]["uid"], applied))
+        await Editing(items, save, as_json=write_flags.output == "json", crlf=options["crlf"]).run()
 
     session.run(work)

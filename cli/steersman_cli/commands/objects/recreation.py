@@ -61,12 +61,13 @@ class _Item(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Recreation:
-    """One run of `replace --force`."""
+    """One run of `replace --force` or `apply --force`. `outcome` is printed for each object."""
 
     session: Session
     client: AsyncClient
     flags: WriteOptions
     deletion: Deletion
+    outcome: str = "replaced"
 
     async def run(self, manifests: Sequence[Manifest]) -> int:
         """Replace the objects, and return the exit code."""
@@ -78,7 +79,7 @@ class Recreation:
             return 1
         if self.flags.dry_run != "none":
             for item in items:
-                self.flags.print_result(item.manifest.document, "replaced")
+                self.flags.print_result(item.manifest.document, self.outcome)
             return 0
         try:
             failed = await self.deletion.run(self.session, self.client, [(i.target, i.namespace) for i in deleted])
@@ -159,10 +160,10 @@ class Recreation:
 
     async def _write(self, item: _Item) -> None:
         if item.is_updated:
-            self.flags.print_result(await self._update(item, self.flags), "replaced")
+            self.flags.print_result(await self._update(item, self.flags), self.outcome)
             return
         try:
-            await self.flags.create(self.session, self.client, _creatable(item.manifest.document), "replaced")
+            await self.flags.create(self.session, self.client, _creatable(item.manifest.document), self.outcome)
         except ApiError as error:
             # A Job or a pod would run again.
             if item.old and error.reason != "AlreadyExists" and not _has_finished(item.old):

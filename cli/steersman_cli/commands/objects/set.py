@@ -1,37 +1,28 @@
-"""`set`: change one setting of stored objects, mostly of a workload's containers.
-
-Each command changes a copy of the object, and sends the difference as a merge patch with the resource version that it
-read. After a conflict, it reads and changes the object again.
-"""
+"""`set`: change one setting of stored objects, mostly of a workload's containers."""
 
 from __future__ import annotations
 
-import asyncio
-import copy
 import re
 import sys
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Iterable
+from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
 import click
 
 from steersman import quantity
-from steersman._client.watches import Backoff
-from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
-from steersman.clock import SystemEntropy
 from steersman.document import Document
-from steersman.errors import ApiError
+from steersman_cli.commands.objects.changing import ObjectChange, change_selected, resource_version_option
 from steersman_cli.commands.objects.generators.access import subjects, subjects_options
-from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
-from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
+from steersman_cli.commands.objects.selection import local_option, selection_options, split_changes
+from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line
-from steersman_cli.framework.session import Session, Target
-
-Change = Callable[[AsyncClient, Document], Awaitable[None]]
+from steersman_cli.framework.session import Session
+from steersman_cli.framework.updates import Update
 
 _INVALID_VARIABLE_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_]")
 containers_option = click.option(
@@ -70,45 +61,19 @@ def _run(
     session: Session,
     what: tuple[str, ...],
     options: dict[str, Any],
-    write_flags: WriteOptions | None,
-    change: Change,
+    write_flags: WriteOptions,
+    change: ObjectChange,
     outcome: str,
 ) -> int:
-    """Apply `change` to every selected object, and patch the objects that differ. If `write_flags` is None, write nothing."""
+    """Apply `change` to every selected object, and report the objects that differ."""
 
-    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
-        loop, backoff = asyncio.get_running_loop(), Backoff(SystemEntropy())
-        deadline = loop.time() + session.timeout
-        while True:
-            (name,) = target.names
-            before = await client.get(target.key, name, namespace, timeout=session.timeout)
-            after = copy.deepcopy(before)
-            await change(client, after)
-            patch = create_merge_patch(before, after)
-            if write_flags is None or not patch:
-                return
-            if write_flags.dry_run == "client":
-                write_flags.print_result(after, outcome)
-                return
-            patch.setdefault("metadata", {})["resourceVersion"] = before["metadata"]["resourceVersion"]
-            request = client.patch_request(target.key, name, patch, namespace)
-            request.options.CopyFrom(write_flags.options(client))
-            try:
-                write_flags.print_result(await send_write(session, client, "Patch", request), outcome)
-            except ApiError as error:
-                if error.reason != "Conflict" or loop.time() >= deadline:
-                    raise click.ClickException(
-                        f"failed to patch {outcome.removesuffix(' updated')}: {error.message}"
-                    ) from error
-                await backoff.pause()
-            else:
-                return
+    def report(update: Update) -> None:
+        # A pipeline with --local must pass on the unchanged manifests too.
+        if update.patch or (options["local"] and write_flags.output):
+            write_flags.print_result(update.after, outcome)
 
-    async def work(client: AsyncClient) -> int:
-        selected = await select_objects(session, client, what, options)
-        return await run_all(("", handle_object(client, *item)) for item in selected)
-
-    return session.run(work)
+    failure = f"failed to patch {outcome.removesuffix(' updated')}"
+    return change_selected(session, what, options, write_flags, change, report, failure=failure)
 
 
 @click.group(name="set", cls=LazyGroup, modules={"quota": "objects.quota"})
@@ -125,6 +90,7 @@ def set_() -> None:
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="TYPE NAME CONTAINER=IMAGE…")
 @selection_options
+@local_option
 @write_options("steer-set")
 @click.pass_obj
 def image(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, **options: Any) -> int:
@@ -140,7 +106,7 @@ def image(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions
     if not changes:
         raise click.ClickException("at least one image update is required")
 
-    async def change(_client: AsyncClient, document: Document) -> None:
+    async def change(_client: AsyncClient | None, document: Document) -> None:
         for name, new_image in (word.split("=", 1) for word in changes):
             matching = containers(document, name if name == "*" else re.sub(r"([*?[])", r"[\1]", name))
             if not matching:
@@ -154,6 +120,7 @@ def image(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
 @selection_options
+@local_option
 @containers_option
 @click.option(
     "--limits", default="", metavar="RESOURCE=QUANTITY,…", help="Resource limits, such as cpu=200m,memory=512Mi."
@@ -188,7 +155,7 @@ def resources(
         for field, text in (("limits", limits), ("requests", requests))
     }
 
-    async def change(_client: AsyncClient, document: Document) -> None:
+    async def change(_client: AsyncClient | None, document: Document) -> None:
         matching = containers(document, pattern)
         if not matching:
             raise click.ClickException(f"unable to find container named {pattern}")
@@ -203,6 +170,7 @@ def resources(
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="TYPE NAME SERVICEACCOUNT")
 @selection_options
+@local_option
 @write_options("steer-set")
 @click.pass_obj
 def serviceaccount(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, **options: Any) -> int:
@@ -216,7 +184,7 @@ def serviceaccount(session: Session, /, words: tuple[str, ...], write_flags: Wri
     if not what and not options["files"]:
         raise click.UsageError("serviceaccount is required: use TYPE NAME SERVICEACCOUNT")
 
-    async def change(_client: AsyncClient, document: Document) -> None:
+    async def change(_client: AsyncClient | None, document: Document) -> None:
         pod_spec(document).update(serviceAccountName=account, serviceAccount=account)
 
     return _run(session, tuple(what), options, write_flags, change, "serviceaccount updated")
@@ -224,7 +192,9 @@ def serviceaccount(session: Session, /, words: tuple[str, ...], write_flags: Wri
 
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="service NAME KEY=VALUE,…")
+@resource_version_option
 @selection_options
+@local_option
 @write_options("steer-set")
 @click.pass_obj
 def selector(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, **options: Any) -> int:
@@ -239,10 +209,10 @@ def selector(session: Session, /, words: tuple[str, ...], write_flags: WriteOpti
         raise click.UsageError("exactly one selector is required, such as app=web,tier=front")
     labels = parse_pairs(changes[0])
 
-    async def change(_client: AsyncClient, document: Document) -> None:
+    async def change(_client: AsyncClient | None, document: Document) -> None:
         if document["kind"] != "Service":
             raise click.ClickException("setting a selector is only supported for Services")
-        document["spec"]["selector"] = labels
+        document.setdefault("spec", {})["selector"] = labels
 
     return _run(session, what, options, write_flags, change, "selector updated")
 
@@ -250,6 +220,7 @@ def selector(session: Session, /, words: tuple[str, ...], write_flags: WriteOpti
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
 @selection_options
+@local_option
 @subjects_options
 @write_options("steer-set")
 @click.pass_obj
@@ -273,7 +244,7 @@ def subject(
     if not added:
         raise click.ClickException("you must specify at least one value of user, group or serviceaccount")
 
-    async def change(_client: AsyncClient, document: Document) -> None:
+    async def change(_client: AsyncClient | None, document: Document) -> None:
         if document["kind"] not in ("RoleBinding", "ClusterRoleBinding"):
             raise click.ClickException("setting subjects is only supported for RoleBinding/ClusterRoleBinding")
         existing = document.setdefault("subjects", [])
@@ -285,6 +256,7 @@ def subject(
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME KEY=VALUE… [KEY-…] [-]")
 @selection_options
+@local_option
 @containers_option
 @click.option(
     "-e", "--env", "more", multiple=True, metavar="KEY=VALUE", help="Environment variable to set. Can be repeated."
@@ -342,11 +314,14 @@ def env(
     removed = {word[:-1] for word in entries if "=" not in word}
     variables = [dict(zip(("name", "value"), word.split("=", 1), strict=True)) for word in entries if "=" in word]
 
-    async def change(client: AsyncClient, document: Document) -> None:
+    if options["local"] and (source or resolve):
+        raise click.ClickException("--from and --resolve read from the cluster, and cannot be combined with --local")
+
+    async def change(client: AsyncClient | None, document: Document) -> None:
         namespace = document["metadata"].get("namespace", session.namespace)
         added = [
             *variables,
-            *(await _variables_from(session, client, namespace, source, keys, prefix) if source else ()),
+            *(await _variables_from(session, client, namespace, source, keys, prefix) if client and source else ()),
         ]
         matching = containers(document, pattern)
         if not matching:
@@ -369,9 +344,11 @@ def env(
             if listing:
                 click.echo(f"# {document['kind']} {document['metadata']['name']}, container {container['name']}")
                 for variable in remaining:
-                    print_line(await _variable_line(session, client, namespace, variable, resolve=resolve))
+                    print_line(await _variable_line(session, client if resolve else None, namespace, variable))
 
-    return _run(session, what, options, None if listing else write_flags, change, "env updated")
+    if listing:
+        return change_selected(session, what, options, replace(write_flags, dry_run="client"), change, lambda _: None)
+    return _run(session, what, options, write_flags, change, "env updated")
 
 
 async def _data(session: Session, client: AsyncClient, namespace: str, kind: str, name: str) -> dict[str, str]:
@@ -408,14 +385,12 @@ async def _variables_from(
     return variables
 
 
-async def _variable_line(
-    session: Session, client: AsyncClient, namespace: str, variable: Document, *, resolve: bool
-) -> str:
-    """A variable as a line: KEY=VALUE, or a comment that says where its value comes from."""
+async def _variable_line(session: Session, client: AsyncClient | None, namespace: str, variable: Document) -> str:
+    """A variable as a line: KEY=VALUE, or a comment that names its source. A `client` resolves references."""
     name, origin = variable["name"], variable.get("valueFrom") or {}
     for field, kind in (("configMapKeyRef", "configmap"), ("secretKeyRef", "secret")):
         if reference := origin.get(field):
-            if resolve:
+            if client:
                 data = await _data(session, client, namespace, kind, reference["name"])
                 return f"{name}={data.get(reference['key'], '')}"
             return f"# {name} from {kind} {reference['name']}, key {reference['key']}"

@@ -11,9 +11,9 @@ from steersman._client.waits import has_condition
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman_cli.commands.objects.selection import select_objects, selection_options
-from steersman_cli.commands.objects.writes import run_all
-from steersman_cli.framework.output import print_line
-from steersman_cli.framework.session import Session, Target, label_of
+from steersman_cli.commands.objects.writes import WriteOptions, run_all
+from steersman_cli.formats.documents import managed_fields_option, output_option
+from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import duration_option
 from steersman_common.text.jsonpath import JsonPathError, relaxed, text_of
 
@@ -60,6 +60,8 @@ def condition_of(text: str) -> Callable[[Document], bool]:
     help="The condition to wait for: condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete.",
 )
 @duration_option("--timeout", default="30s", text="How long to wait before giving up, such as 90s or 5m.")
+@output_option()
+@managed_fields_option
 @click.pass_obj
 def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: float, **options: Any) -> int:
     """Wait for a condition on one or many objects.
@@ -71,20 +73,20 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: float, 
     """
     for_deletion = goal == "delete"
     test = (lambda _: False) if for_deletion else condition_of(goal)
+    flags = WriteOptions(output=options["output"], managed=options["show_managed_fields"])
 
     async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         (name,) = target.names
+        document = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
         try:
             if for_deletion:
                 await client.wait_for_deletion(target.key, name, namespace, timeout=timeout)
-            elif goal == "create" or not test(await _existing(client, target, name, namespace)):
-                await client.wait(target.key, name, test, namespace, timeout=timeout)
+            elif goal == "create" or not test(document := await _existing(client, target, name, namespace)):
+                document = await client.wait(target.key, name, test, namespace, timeout=timeout)
         except TimeoutError:
             resource = f"{target.info.plural}/{name}"
             raise click.ClickException(f"timed out waiting for the condition on {resource}") from None
-        print_line(
-            f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if for_deletion else 'condition met'}"
-        )
+        flags.print_result(document, "deleted" if for_deletion else "condition met")
 
     async def work(client: AsyncClient) -> int:
         selected = await select_objects(session, client, what, options)

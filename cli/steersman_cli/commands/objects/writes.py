@@ -5,8 +5,8 @@ from __future__ import annotations
 import functools
 import json
 from collections.abc import Callable, Coroutine, Iterable
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, field
+from typing import Any, Final
 
 import click
 
@@ -18,9 +18,18 @@ from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.options import F, dry_run_option, option_group
 from steersman_cli.framework.output import print_line, print_warnings
-from steersman_cli.framework.session import FIELD_MANAGER, Session, label_of
+from steersman_cli.framework.session import FIELD_MANAGER, Session, Target, label_of
+from steersman_cli.framework.updates import Change, Update, update_object
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.text.gojson import go_json
+
+VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
+validate_option = click.option(
+    "--validate",
+    type=click.Choice(list(VALIDATIONS)),
+    default="strict",
+    help="How to handle unknown or duplicate fields: fail (strict), warn, or ignore them.  [default: strict]",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,10 +41,12 @@ class WriteOptions:
     managed: bool = False
     field_manager: str = FIELD_MANAGER
     save_config: bool = False
+    validation: str = ""
+    _printed: list[str] = field(default_factory=list)  # the names of the objects that were printed so far
 
-    def options(self, client: AsyncClient, validation: str = "") -> pb.WriteOptions:
+    def options(self, client: AsyncClient) -> pb.WriteOptions:
         """Build the write options of a request."""
-        options = client.options(dry_run=self.dry_run == "server", validation=validation)
+        options = client.options(dry_run=self.dry_run == "server", validation=self.validation)
         options.field_manager = self.field_manager
         return options
 
@@ -49,33 +60,49 @@ class WriteOptions:
 
     def print_result(self, document: Document, outcome: str) -> None:
         """Print the object in the requested format, or else its name and the outcome, such as "created"."""
+        name = document["metadata"].get("name", "")
         if self.output:
+            if self.output == "yaml" and self._printed:
+                click.echo("---")
+            self._printed.append(name)
             print_documents([document], self.output, single=True, managed=self.managed)
             return
         suffix = {"server": " (server dry run)", "client": " (dry run)"}.get(self.dry_run, "")
-        print_line(
-            f"{label_of(document['apiVersion'], document['kind'], document['metadata']['name'])} {outcome}{suffix}"
-        )
+        print_line(f"{label_of(document['apiVersion'], document['kind'], name)} {outcome}{suffix}")
 
-    async def create(
-        self, session: Session, client: AsyncClient, document: Document, outcome: str = "created", validation: str = ""
-    ) -> None:
+    async def update(
+        self, session: Session, client: AsyncClient, target: Target, namespace: str, change: Change, **settings: Any
+    ) -> Update:
+        """Call `update_object` with these options and further `settings`, and show the server's warnings."""
+        update = await update_object(
+            client,
+            target.key,
+            target.names[0],
+            namespace,
+            change,
+            options=self.options(client),
+            send=self.dry_run != "client",
+            timeout=session.timeout,
+            **settings,
+        )
+        print_warnings(update.warnings)
+        return update
+
+    async def create(self, session: Session, client: AsyncClient, document: Document, outcome: str = "created") -> None:
         """Create one object and report it. Raises ApiError."""
         if self.dry_run == "client":
             self.print_result(self.prepared(document), outcome)
         else:
-            self.print_result(await self.request(session, client, document, validation), outcome)
+            self.print_result(await self.request(session, client, document), outcome)
 
-    async def request(
-        self, session: Session, client: AsyncClient, document: Document, validation: str = ""
-    ) -> Document:
+    async def request(self, session: Session, client: AsyncClient, document: Document) -> Document:
         """Create one object; return it as it is stored. Raises ApiError."""
         if self.save_config:
             document = await _with_namespace(session, client, document)
         request = pb.CreateRequest(
             object=pb.Object(json=encode(self.prepared(document))),
             namespace=session.namespace,
-            options=self.options(client, validation),
+            options=self.options(client),
         )
         return await send_write(session, client, "Create", request)
 
@@ -108,7 +135,9 @@ async def send_write(session: Session, client: AsyncClient, method: str, request
     return json.loads(answer.object.json)
 
 
-def write_options(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
+def write_options(
+    manager: str, *, client: bool = True, save_config: bool = False, validate: bool = False
+) -> Callable[[F], F]:
     """Add the write options, and pass them to the command as `write_flags`. `manager` is the default field manager."""
 
     def decorate(function: F) -> F:
@@ -120,6 +149,7 @@ def write_options(manager: str, *, client: bool = True, save_config: bool = Fals
                 options.pop("show_managed_fields"),
                 options.pop("field_manager"),
                 options.pop("save_config", False),
+                VALIDATIONS[options.pop("validate")] if validate else "",
             )
             return function(*arguments, write_flags=write_flags, **options)
 
@@ -134,6 +164,8 @@ def write_options(manager: str, *, client: bool = True, save_config: bool = Fals
                 help="Name of the manager that is recorded as the owner of the written fields.",
             ),
         ]
+        if validate:
+            added.append(validate_option)
         if save_config:
             note = "Save the configuration in the object's annotation, for a later `apply`."
             added.append(click.option("--save-config", is_flag=True, help=note))

@@ -3,27 +3,50 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, NamedTuple
 
 import click
 
 from steersman._client.rollouts import WORKLOADS, Workload, rollout_state
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
+from steersman.document import Document
 from steersman.errors import RolloutError
 from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import template_text
 from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
-from steersman_cli.commands.objects.writes import run_all
-from steersman_cli.commands.workloads.rollout_history import revisions, roll_back
+from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
+from steersman_cli.commands.workloads.rollout_history import Rollback, current_revision, revisions
+from steersman_cli.formats.documents import managed_fields_option, output_option
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import print_line, print_rows
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
+from steersman_cli.framework.updates import Change, Update
 
 CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
-Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
+rollout_write_options = write_options("steer-rollout")
+
+
+class _Selected(NamedTuple):
+    """One workload that the command line selects."""
+
+    session: Session
+    client: AsyncClient
+    target: Target
+    namespace: str
+
+    async def read(self) -> Workload:
+        kind = WORKLOADS[self.target.info.kind]
+        return await self.client.get(kind, self.target.names[0], self.namespace, timeout=self.session.timeout)
+
+    async def update(self, write_flags: WriteOptions, change: Change) -> Update:
+        return await write_flags.update(self.session, self.client, self.target, self.namespace, change)
+
+
+Step = Callable[[_Selected], Coroutine[Any, Any, None]]
 
 
 @click.group(cls=LazyGroup)
@@ -57,9 +80,7 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
                 if info.kind not in WORKLOADS:
                     quoted_name = f'{info.plural} "{workload_name}"'
                     raise click.ClickException(refusal.format(kind=info.kind, name=quoted_name))
-                await step(
-                    client, await client.get(WORKLOADS[info.kind], workload_name, namespace, timeout=session.timeout)
-                )
+                await step(_Selected(session, client, target, namespace))
 
             async def work(client: AsyncClient) -> int:
                 selected = await select_objects(session, client, what, parameters, unnamed=True)
@@ -78,8 +99,8 @@ def _label(workload: Workload) -> str:
     return f"{workload.KIND.lower()}.apps/{workload.name}"
 
 
-def _qualified_name(workload: Workload) -> str:
-    return f'{workload.PLURAL}.apps "{workload.name}"'
+def _qualified_name(document: Document) -> str:
+    return f'{document["kind"].lower()}s.apps "{document["metadata"]["name"]}"'
 
 
 @_command(
@@ -88,9 +109,12 @@ def _qualified_name(workload: Workload) -> str:
         "-w", "--watch/--no-watch", default=True, show_default=True, help="Watch the rollout until it is done."
     ),
     optional_timeout,
+    click.option(
+        "--revision", default=0, help="Fail if the Deployment has another revision. 0 follows the latest one."
+    ),
     refusal="no status viewer has been implemented for {kind}",
 )
-def status(watch: bool, timeout: float) -> Step:
+def status(watch: bool, timeout: float, revision: int) -> Step:
     """Show the status of a rollout.
 
     \b
@@ -98,12 +122,24 @@ def status(watch: bool, timeout: float) -> Step:
       steer rollout status deploy/web --timeout 5m
     """
 
-    async def follow(client: AsyncClient, workload: Workload) -> None:
+    async def check_revision(selected: _Selected) -> None:
+        if revision and isinstance(workload := await selected.read(), Deployment):
+            running = current_revision(workload, {})
+            if running != revision:
+                raise click.ClickException(
+                    f"desired revision ({revision}) is different from the running revision ({running})"
+                )
+
+    async def follow(selected: _Selected) -> None:
+        client = selected.client
+        workload = await selected.read()
+        await check_revision(selected)
         try:
             if watch:
                 await client.wait_for_rollout(
                     type(workload), workload.name, workload.namespace, timeout=timeout or None, on_progress=print_line
                 )
+                await check_revision(selected)
             else:
                 print_line(rollout_state(workload)[0])
         except RolloutError as error:
@@ -117,9 +153,11 @@ def status(watch: bool, timeout: float) -> Step:
 @_command(
     "history",
     click.option("--revision", default=0, help="Show the pod template of this revision."),
+    output_option(),
+    managed_fields_option,
     refusal='no history viewer has been implemented for "{kind}"',
 )
-def history(revision: int) -> Step:
+def history(revision: int, output: str | None, show_managed_fields: bool) -> Step:
     """List the revisions of a workload.
 
     \b
@@ -128,8 +166,16 @@ def history(revision: int) -> Step:
       steer rollout history deploy/web --revision 3
     """
 
-    async def show(client: AsyncClient, workload: Workload) -> None:
-        by_number = await revisions(client, workload)
+    async def show(selected: _Selected) -> None:
+        workload = await selected.read()
+        by_number = await revisions(selected.client, workload)
+        if revision and revision not in by_number:
+            raise click.ClickException("unable to find the specified revision")
+        if output:
+            flags = WriteOptions(output=output, managed=show_managed_fields)
+            for number in [revision] if revision else by_number:
+                flags.print_result(by_number[number].source, "")
+            return
         causes = {number: entry.annotations.get(CHANGE_CAUSE, "") for number, entry in by_number.items()}
         if not revision:
             click.echo(_label(workload))
@@ -137,8 +183,6 @@ def history(revision: int) -> Step:
             print_rows([["REVISION", "CHANGE-CAUSE"], *rows])
             click.echo()
             return
-        if revision not in by_number:
-            raise click.ClickException("unable to find the specified revision")
         click.echo(f"{_label(workload)} with revision #{revision}")
         annotations = {CHANGE_CAUSE: causes[revision]} if causes[revision] and isinstance(workload, Deployment) else {}
         click.echo(template_text(by_number[revision].template, annotations))
@@ -149,9 +193,10 @@ def history(revision: int) -> Step:
 @_command(
     "undo",
     click.option("--to-revision", default=0, help="The revision to roll back to. 0 means the previous revision."),
+    rollout_write_options,
     refusal='no rollbacker has been implemented for "{kind}"',
 )
-def undo(to_revision: int) -> Step:
+def undo(to_revision: int, write_flags: WriteOptions) -> Step:
     """Roll back to a previous revision.
 
     \b
@@ -160,71 +205,73 @@ def undo(to_revision: int) -> Step:
       steer rollout undo deploy/web --to-revision 3
     """
 
-    async def back(client: AsyncClient, workload: Workload) -> None:
-        print_line(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
+    async def back(selected: _Selected) -> None:
+        rollback = Rollback(selected.client, to_revision)
+        update = await selected.update(write_flags, rollback.change)
+        outcome = rollback.outcome
+        if write_flags.dry_run == "client" and update.patch:
+            outcome = template_text(update.after["spec"]["template"], {})
+        write_flags.print_result(update.after, outcome)
 
     return back
 
 
-def _set_paused(*, paused: bool) -> Step:
-    async def change(client: AsyncClient, workload: Workload) -> None:
-        if not isinstance(workload, Deployment):
-            raise click.ClickException(
-                f"{_qualified_name(workload)} {'pausing' if paused else 'resuming'} is not supported"
-            )
-        if workload.spec.paused == paused:
-            raise click.ClickException(f"{_qualified_name(workload)} is {'already' if paused else 'not'} paused")
-        patch = {"spec": {"paused": paused or None}}
-        await client.patch(Deployment, workload.name, patch, workload.namespace)
-        print_line(f"{_label(workload)} {'paused' if paused else 'resumed'}")
+def _changing(write_flags: WriteOptions, change: Change, outcome: str) -> Step:
+    async def step(selected: _Selected) -> None:
+        write_flags.print_result((await selected.update(write_flags, change)).after, outcome)
 
-    return change
+    return step
 
 
-@_command("pause", refusal="{name} pausing is not supported")
-def pause() -> Step:
+def _set_paused(document: Document, *, paused: bool) -> None:
+    if document["kind"] != "Deployment":
+        raise click.ClickException(
+            f"{_qualified_name(document)} {'pausing' if paused else 'resuming'} is not supported"
+        )
+    if bool(document["spec"].pop("paused", False)) == paused:
+        raise click.ClickException(f"{_qualified_name(document)} is {'already' if paused else 'not'} paused")
+    if paused:
+        document["spec"]["paused"] = True
+
+
+@_command("pause", rollout_write_options, refusal="{name} pausing is not supported")
+def pause(write_flags: WriteOptions) -> Step:
     """Pause a Deployment, so that changes to its template are not rolled out.
 
     \b
     Examples:
       steer rollout pause deploy/web
     """
-    return _set_paused(paused=True)
+    return _changing(write_flags, partial(_set_paused, paused=True), "paused")
 
 
-@_command("resume", refusal="{name} resuming is not supported")
-def resume() -> Step:
+@_command("resume", rollout_write_options, refusal="{name} resuming is not supported")
+def resume(write_flags: WriteOptions) -> Step:
     """Resume a paused Deployment.
 
     \b
     Examples:
       steer rollout resume deploy/web
     """
-    return _set_paused(paused=False)
+    return _changing(write_flags, partial(_set_paused, paused=False), "resumed")
 
 
-@_command("restart", refusal="{name} restarting is not supported")
-def restart() -> Step:
+@_command("restart", rollout_write_options, refusal="{name} restarting is not supported")
+def restart(write_flags: WriteOptions) -> Step:
     """Restart a workload by replacing its pods according to its update strategy.
 
     \b
     Examples:
       steer rollout restart deploy/web
     """
-
-    async def mark(client: AsyncClient, workload: Workload) -> None:
-        await restart_workload(client, workload)
-        print_line(f"{_label(workload)} restarted")
-
-    return mark
+    return _changing(write_flags, mark_restarted, "restarted")
 
 
-async def restart_workload(client: AsyncClient, workload: Workload) -> None:
-    """Change the pod template, so that all pods are replaced. Raises ApiError, click.ClickException."""
-    if isinstance(workload, Deployment) and workload.spec.paused:
+def mark_restarted(document: Document) -> None:
+    """Change a workload's pod template, so that all pods are replaced. Raises click.ClickException."""
+    if document["spec"].get("paused"):
         raise click.ClickException(
-            f"{_qualified_name(workload)} can't restart paused deployment (run rollout resume first)"
+            f"{_qualified_name(document)} can't restart paused deployment (run rollout resume first)"
         )
-    annotations = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
-    patch = {"spec": {"template": {"metadata": {"annotations": annotations}}}}
-    await client.patch(type(workload), workload.name, patch, workload.namespace)
+    annotations = document["spec"]["template"].setdefault("metadata", {}).setdefault("annotations", {})
+    annotations["kubectl.kubernetes.io/restartedAt"] = rfc3339(SystemClock().now())

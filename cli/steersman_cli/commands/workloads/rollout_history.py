@@ -5,17 +5,19 @@ Deployments store revisions in ReplicaSets. StatefulSets and DaemonSets store th
 
 from __future__ import annotations
 
+import copy
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from steersman import selectors
-from steersman._client.rollouts import Workload
+from steersman._client.rollouts import WORKLOADS, Workload
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import REVISION
+from steersman_cli.framework.merging import apply_edit
 from steersman_cli.framework.process import program
 from steersman_common.changes import LAST_APPLIED
 
@@ -34,6 +36,7 @@ class Revision:
 
     template: Document
     annotations: dict[str, str]
+    source: Document  # the ReplicaSet or ControllerRevision
 
 
 async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revision]:
@@ -52,7 +55,7 @@ async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revisi
             number, template = str(document["revision"]), dict(document["data"]["spec"]["template"])
             template.pop("$patch", None)
         if number.isdigit():
-            by_number[int(number)] = Revision(template, annotations)
+            by_number[int(number)] = Revision(template, annotations, document)
     return dict(sorted(by_number.items()))
 
 
@@ -63,41 +66,66 @@ def current_revision(workload: Workload, history: dict[int, Revision]) -> int:
     return max(history, default=0)
 
 
-async def roll_back(client: AsyncClient, workload: Workload, to_revision: int) -> str:
-    """Restore a revision's template, and return the message to print. Revision 0 means the previous revision.
+@dataclass(slots=True)
+class Rollback:
+    """Restores a revision's template. Revision 0 means the previous revision.
 
-    Raises:
-        click.ClickException: the revision does not exist, or the Deployment is paused.
+    The revision is chosen once. If someone changes the template before the write, the rollback fails, because it would
+    revert a change that the user has not seen.
     """
-    history = await revisions(client, workload)
-    current = current_revision(workload, history)
-    number = to_revision or max((candidate for candidate in history if candidate != current), default=0)
+
+    client: AsyncClient
+    to_revision: int
+    outcome: str = "rolled back"
+    _original: Document | None = None
+    _restored: Document | None = None
+
+    async def change(self, document: Document) -> None:
+        """The change for `update_object`. Raises click.ClickException."""
+        workload = WORKLOADS[document["kind"]].from_dict(document)
+        _check_not_paused(workload)
+        if self._original is None or self._restored is None:
+            self._original = copy.deepcopy(document)
+            self._restored = copy.deepcopy(document)
+            history = await revisions(self.client, workload)
+            number = _revision_number(workload, history, self.to_revision)
+            if number == current_revision(workload, history):
+                self.outcome = f"skipped rollback (current template already matches revision {number})"
+            else:
+                _restore(self._restored, history[number])
+        if self._original["spec"]["template"] != document["spec"]["template"]:
+            raise click.ClickException(
+                f"the pod template of {workload.name} has just been changed by someone else, and was not rolled back"
+            )
+        apply_edit(self._original, self._restored, document)
+
+
+def _check_not_paused(workload: Workload) -> None:
     if isinstance(workload, Deployment) and workload.spec.paused:
         resume = f"{program()} rollout resume deployment/{workload.name}"
         raise click.ClickException(
             f"you cannot rollback a paused deployment; resume it first with '{resume}' and try again"
         )
+
+
+def _revision_number(workload: Workload, history: dict[int, Revision], to_revision: int) -> int:
+    current = current_revision(workload, history)
+    number = to_revision or max((candidate for candidate in history if candidate != current), default=0)
     if number not in history:
         if to_revision:
             raise click.ClickException(f"unable to find specified revision {to_revision} in history")
         if isinstance(workload, Deployment):
             raise click.ClickException(f'no rollout history found for deployment "{workload.name}"')
         raise click.ClickException("no last revision to roll back to")
-    if number == current:
-        return f"skipped rollback (current template already matches revision {number})"
-    patch = _patch(workload, history[number])
-    await client.patch(type(workload), workload.name, patch, workload.namespace, format="json")
-    return "rolled back"
+    return number
 
 
-def _patch(workload: Workload, revision: Revision) -> list[dict[str, Any]]:
-    template = revision.template
-    changes: list[dict[str, Any]] = [{"op": "replace", "path": "/spec/template", "value": template}]
-    if isinstance(workload, Deployment):
+def _restore(document: Document, revision: Revision) -> None:
+    template = copy.deepcopy(revision.template)
+    document["spec"]["template"] = template
+    if document["kind"] == "Deployment":
         (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
-        annotations = {
-            key: value for key, value in workload.metadata.annotations.items() if key in DEPLOYMENT_ANNOTATIONS
-        }
+        current = document["metadata"].get("annotations") or {}
+        annotations = {key: value for key, value in current.items() if key in DEPLOYMENT_ANNOTATIONS}
         annotations |= {key: value for key, value in revision.annotations.items() if key not in DEPLOYMENT_ANNOTATIONS}
-        changes.append({"op": "add", "path": "/metadata/annotations", "value": annotations})
-    return changes
+        document["metadata"]["annotations"] = annotations

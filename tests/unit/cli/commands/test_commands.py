@@ -247,6 +247,7 @@ async def test_an_autoscaler_is_described_with_what_it_measures_and_how_fast_it_
     per_second = {"metric": {"name": "requests"}, "target": {"type": "AverageValue", "averageValue": "10"}}
     queue = {"metric": {"name": "queued"}, "target": {"type": "Value", "value": "30"}}
     document = {
+        "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
         "metadata": {"name": "web", "namespace": "default"},
         "spec": {

@@ -14,7 +14,7 @@ import pytest
 from steersman import streams
 from steersman_cli import main
 from steersman_cli.commands.containers import cp
-from steersman_cli.commands.objects import edit
+from steersman_cli.framework import editor
 
 EVERY_COMMAND = """
 import sys
@@ -79,9 +79,9 @@ def test_an_editors_path_may_have_spaces(monkeypatch: pytest.MonkeyPatch, quote:
     program = r"C:\Program Files\Sublime Text 3\sublime_text.exe"
     monkeypatch.setattr(sys, "platform", "win32")
     monkeypatch.setattr("shutil.which", lambda name: name if name == program else None)
-    assert edit._editor_command(f"{quote}{program}{quote} --wait") == [program, "--wait"]
+    assert editor._editor_command(f"{quote}{program}{quote} --wait") == [program, "--wait"]
 
 
 def test_an_editor_that_only_changes_line_endings_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBE_EDITOR", r"sed -i 's/$/\r/'")
-    assert edit.run_editor("# help\nname: Grüße\n") == "name: Grüße\n"
+    assert editor.run_editor("# help\nname: Grüße\n") == "name: Grüße\n"

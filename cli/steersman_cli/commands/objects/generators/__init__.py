@@ -35,7 +35,7 @@ def generator(
 
     def decorate(generate: Callable[..., Document | AsyncBuilder]) -> click.Command:
         @click.argument("words", nargs=-1, metavar="NAME [-- COMMAND…]" if command else "NAME")
-        @write_options("steer-create", save_config=True)
+        @write_options("steer-create", save_config=True, validate=True)
         @click.pass_obj
         def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, **options: Any) -> None:
             if not words or (len(words) > 1 and not command):

@@ -12,7 +12,7 @@ from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.generators import AsyncBuilder, generator, meta
 from steersman_cli.commands.objects.writes import send_write
-from steersman_cli.formats.documents import output_option, print_documents
+from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
 from steersman_cli.framework.options import list_option, option_group, parse_pairs
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import duration_option
@@ -270,9 +270,11 @@ def serviceaccount(name: str) -> Document:
 @click.option("--bound-object-name", "bound", default="", help="Name of the object to bind the token to.")
 @click.option("--bound-object-uid", "uid", default="", help="UID of the object to bind the token to.")
 @output_option()
+@managed_fields_option
 @click.pass_obj
 def token(
     session: Session,
+    show_managed_fields: bool,
     names: tuple[str, ...],
     audiences: tuple[str, ...],
     duration: float,
@@ -318,6 +320,6 @@ def token(
 
     answer = session.run(ask)
     if output:
-        print_documents([answer], output, single=True)
+        print_documents([answer], output, single=True, managed=show_managed_fields)
     else:
         click.echo(answer["status"]["token"])
