@@ -59,6 +59,7 @@ def _write_keys(config: MemberConfig, token_keys: bytes) -> None:
     pki = files.PkiFolder(config.pki_dir)
     if not pki.ca_certificate.exists():
         files.create_ca(pki.path, SystemClock())
+        pki.encryption_keys.unlink()  # nothing is encrypted, and the member would search its disk for the key's uses
     if not pki.certificate.exists():
         hosts = (setup.HOST, "localhost", first_address(config.service_cidr))
         files.create_member(pki.path, pki.path, config.name, hosts, SystemClock())

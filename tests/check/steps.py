@@ -23,6 +23,7 @@ CORE: Final = 2  # the load of a process that never waits; a process with server
 # edit there keeps the result of all other unit tests.
 DOCUMENT_TESTS: Final = (
     "tests/unit/check/test_testmap.py",
+    "tests/unit/control/envtest/test_flags.py",
     "tests/unit/control/insight/health/test_rules.py",
     "tests/unit/node/status/test_fields.py",
     "tests/unit/source/test_advice.py",
