@@ -130,6 +130,7 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
     ),
     "probe-variables": (partial(_pods, podfields.probe_variables), "write the values into the probes' commands"),
     "nested-mounts": (partial(_pods, podfields.nested_mounts), "combine the volumes in one projected volume"),
+    "nested-files": (partial(_pods, podfields.nested_files), "combine the volumes in one projected volume"),
     "held-claims": (_held_claims, "run `steer why` for each claim, and follow its advice"),
     "volume-groups": (_volume_groups, "add the group to the pods' supplementalGroups, and remove the annotation"),
     "exited-services": (_exited_services, "if a service must not run again, run `steer compose stop SERVICE`"),
@@ -141,6 +142,8 @@ CHECKS: Final[dict[str, tuple[Find, str]]] = {
         for feature in FEATURES
     },
 }
+# A rollback is an emergency path, so findings that may be harmless do not stop it.
+WARNINGS: Final = frozenset(("nested-files", "exited-services"))
 SINCE: Final = {
     **{name: default.since for name, default in DEFAULTS.items()},
     **{feature.check: feature.since for feature in FEATURES},
@@ -148,6 +151,7 @@ SINCE: Final = {
     "ipv6": "0.4.0",
     "probe-variables": "0.7.0",
     "nested-mounts": "0.7.0",
+    "nested-files": "0.7.0",
     "held-claims": "0.7.0",
     "volume-groups": "0.7.0",
     "exited-services": "0.7.0",
@@ -171,6 +175,7 @@ async def examine(client: AsyncClient, names: list[str], ignored: Collection[str
             report.not_checked[f"cannot read the cluster: {error}"] = names[index:]
             break
         if objects:
-            status = Status.WARNING if name in ignored or name not in CHECKS else Status.ERROR
+            is_error = name in CHECKS and name not in WARNINGS and name not in ignored
+            status = Status.ERROR if is_error else Status.WARNING
             report.findings.append(Finding(name, status, f"This needs version {SINCE[name]}", objects, fix))
     return report

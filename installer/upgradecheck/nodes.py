@@ -141,7 +141,9 @@ def disk_reserve(cluster: Cluster) -> Iterator[Affected]:
 
 def crun(cluster: Cluster) -> Iterator[Affected]:
     """Find the nodes whose agent has chosen crun by itself."""
-    for name, facts in cluster.facts([node.name for node in cluster.nodes]):
+    names = {node.name for node in cluster.nodes}
+    yield from cluster.unexamined(names, "it has crun")
+    for name, facts in cluster.facts(names & cluster.hosts.keys()):
         if (
             facts.values("crun")
             and facts.values("cgroup_v2")

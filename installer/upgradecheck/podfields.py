@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from steersman.types import Pod
+from steersman.types.core import VolumeMount
 from steersman_common.kubelet.environment import expand
 
 
@@ -20,7 +21,21 @@ def probe_variables(pod: Pod) -> Iterator[str]:
 
 
 def nested_mounts(pod: Pod) -> Iterator[str]:
-    """Describe the mounts inside the read-only mount of a volume whose files the agent writes."""
+    """Describe the nested mounts of whole volumes, for which version 0.6.0 cannot create a directory."""
+    for container, mount in _nested(pod):
+        if not (mount.sub_path or mount.sub_path_expr):
+            yield f"could not mount {mount.mount_path} inside a read-only volume when container {container} next starts"
+
+
+def nested_files(pod: Pod) -> Iterator[str]:
+    """Describe the nested mounts with a subPath. They work in version 0.6.0 if they replace an existing file."""
+    for container, mount in _nested(pod):
+        if mount.sub_path or mount.sub_path_expr:
+            yield f"could not start container {container} again, unless {mount.mount_path} exists in the outer volume"
+
+
+def _nested(pod: Pod) -> Iterator[tuple[str, VolumeMount]]:
+    """Yield each mount inside the read-only mount of a volume whose files the agent writes, with its container's name."""
     written = set()
     for volume in pod.spec.volumes:
         if volume.to_dict().keys() & {"configMap", "secret", "downwardAPI", "projected"}:
@@ -29,4 +44,4 @@ def nested_mounts(pod: Pod) -> Iterator[str]:
         outer = {PurePosixPath("/", mount.mount_path) for mount in container.volume_mounts if mount.name in written}
         for mount in container.volume_mounts:
             if not outer.isdisjoint(PurePosixPath("/", mount.mount_path).parents):
-                yield f"may fail to mount {mount.mount_path} inside a read-only volume of container {container.name}"
+                yield container.name, mount

@@ -23,7 +23,8 @@ def webhook_paths(cluster: Cluster) -> Iterator[Affected]:
 def member_proxy(cluster: Cluster) -> Iterator[Affected]:
     """Find the webhooks with a URL and the OIDC settings, if a member has HTTPS_PROXY."""
     users = [f"{owner}: {display_url(config)}" for owner, config in _client_configs(cluster) if config.get("url")]
-    for name, facts in cluster.facts(cluster.members):
+    yield from cluster.unexamined(cluster.members, "its member has HTTPS_PROXY")
+    for name, facts in cluster.facts(cluster.members.keys() & cluster.hosts.keys()):
         if not facts.values("control_proxy"):
             continue
         yield from map(Affected, users)

@@ -131,12 +131,18 @@ def workload(kind, container, annotations=None):
     return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": spec}
 
 
-async def errors_of_rollback(document):
-    """Return the objects that stop a rollback to version 0.5.0, by check."""
+async def report_of_rollback(document):
+    """Check a rollback to version 0.5.0."""
     client = await bootstrapped({})
     await client.create(document)
     report = await downgrade.examine(client, downgrade.lost_features(VERSION, "0.5.0"), [])
     assert not report.not_checked
+    return report
+
+
+async def errors_of_rollback(document):
+    """Return the objects that stop a rollback, by check."""
+    report = await report_of_rollback(document)
     return {finding.check: finding.objects for finding in report.findings if finding.check in report.errors}
 
 
@@ -173,10 +179,17 @@ async def test_a_held_claim_stops_a_rollback():
     assert list(await errors_of_rollback(claim)) == ["held-claims"]
 
 
-async def test_an_exited_compose_service_stops_a_rollback():
+async def test_an_exited_compose_service_is_only_a_warning():
     replica_set = workload("Deployment", {}) | {"kind": "ReplicaSet"}
     replica_set["metadata"]["annotations"] = {exits.EXITED: '{"web-abcde": 0}'}
-    assert list(await errors_of_rollback(replica_set)) == ["exited-services"]
+    report = await report_of_rollback(replica_set)
+    assert [(finding.check, finding.status) for finding in report.findings] == [("exited-services", "warning")]
+
+
+async def test_a_file_that_may_replace_a_key_of_a_config_map_is_only_a_warning():
+    file = {"name": "data", "mountPath": "/etc/app/app.conf", "subPath": "app.conf"}
+    report = await report_of_rollback(workload("Pod", {"volumeMounts": [FILES, file]}))
+    assert [(finding.check, finding.status) for finding in report.findings] == [("nested-files", "warning")]
 
 
 async def test_a_volume_that_gives_its_pods_a_group_stops_a_rollback():

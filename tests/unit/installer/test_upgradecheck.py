@@ -260,3 +260,10 @@ CLONE = {
 def test_the_changes_after_version_0_6_0_are_found(cluster, expected):
     cluster.versions = {(0, 6, 0)}
     assert list(results(cluster)) == expected
+
+
+def test_a_dry_run_from_version_0_6_0_is_complete_without_ssh():
+    cluster = old_cluster(WEBHOOK)
+    cluster.versions = {(0, 6, 0)}
+    cluster.hosts = {}
+    assert results(cluster) == {"member-proxy": "warning", "crun": "warning"}
