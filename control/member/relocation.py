@@ -44,7 +44,7 @@ class _JoinSettings(msgspec.Struct, rename="camel"):
 
 
 def drop_former_addresses(location: Location, config: MemberConfig, clock: Clock) -> None:
-    """Reissue the member's certificate without the host's former addresses, which another host may get.
+    """Replace the host's former addresses in the member's certificate, because another host may get them.
 
     An address stays if the administrator has asked for it. Raises ConfigError, CertificateError or OSError.
     """
@@ -58,8 +58,13 @@ def drop_former_addresses(location: Location, config: MemberConfig, clock: Clock
         former -= set(map(canonical, settings.tls_sans))
     ensure_valid(pki, config.name, clock)
     names = server_names(pki.read(pki.certificate))
-    if not former.isdisjoint(names):
-        renew_member(pki, config.name, [name for name in names if name not in former], clock)
+    if former.isdisjoint(names):
+        return
+    kept = [name for name in names if name not in former]
+    # Later, the member adds only the address that it advertises, which may be a DNS name or a NAT gateway's.
+    if location.address and location.address not in kept:
+        kept.append(location.address)
+    renew_member(pki, config.name, kept, clock)
 
 
 async def record_moves(raft: RaftNode) -> None:

@@ -50,3 +50,4 @@ def test_a_former_address_leaves_the_certificate(
     names = server_names(pki.certificate.read_bytes())
     assert (OLD in names) == is_kept
     assert EXTRA in names
+    assert is_kept or NEW in names, "a host that returns to its first address must get it back"
