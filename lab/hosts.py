@@ -287,21 +287,24 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
 
 
 def supervise(topology: Topology, name: str, programs: dict[str, list[str]], env: dict[str, str] | None = None) -> None:
-    """Run programs on the machine itself as one of the lab's `helpers`, and restart each when it exits."""
+    """Run programs on the machine itself as one of the lab's `helpers`, and restart each when it exits.
+
+    `env` can have the user's cloud keys, so the programs inherit it from their supervisor, and it is in no file.
+    """
     log, description = (topology.directory / f"{name}.{suffix}" for suffix in ("log", "json"))
-    services = [
-        {"name": program, "argv": argv, "log": str(log), "env": env or {}} for program, argv in programs.items()
-    ]
+    services = [{"name": program, "argv": argv, "log": str(log)} for program, argv in programs.items()]
     # The balancer has no supervisor of its own to rotate its log.
     other_logs = [str(topology.directory / "balancer.log")] if name == "services" else []
     write_atomically(description, json.dumps({"services": services, "other_logs": other_logs}), 0o600)
-    start(
-        [sys.executable, "-S", "-B", "-E", "-s", host_init.__file__, str(description)], f"{topology.cgroup}/{name}", log
-    )
+    supervisor = [sys.executable, "-S", "-B", "-E", "-s", host_init.__file__, str(description)]
+    start(supervisor, f"{topology.cgroup}/{name}", log, env=env)
 
 
-def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -> int:
+def start(
+    argv: list[str], group: str, log: Path, *, everywhere: bool = False, env: dict[str, str] | None = None
+) -> int:
     """Start a detached process in a cgroup, and return its PID. For `everywhere`, see `cgroups.create`."""
+    inherited = {name: value for name, value in os.environ.items() if name not in PROXY_VARIABLES}
     _raise_file_limit()
     procs_files = map(str, cgroups.create(group, everywhere=everywhere))
     with log.open("ab") as out:
@@ -312,7 +315,7 @@ def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -
             stderr=out,
             start_new_session=True,
             cwd="/",
-            env={name: value for name, value in os.environ.items() if name not in PROXY_VARIABLES},
+            env=inherited | (env or {}),
         )
     while process.poll() is None and process.pid not in cgroups.processes(group):
         time.sleep(0.001)  # callers find the process through its cgroup

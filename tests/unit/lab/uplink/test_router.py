@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+from unittest.mock import Mock
+
 import pytest
 
+from lab import hosts
 from lab.uplink import router
 from steersman_cli.machine import invoker
 
@@ -22,3 +26,14 @@ from steersman_cli.machine import invoker
 def test_a_credential_helper_gets_the_cloud_keys_of_the_environment(monkeypatch, name, is_passed):
     monkeypatch.setattr("os.environ", {name: "made-up"})
     assert (router.environment(invoker.current()).get(name) == "made-up") == is_passed
+
+
+def test_cloud_keys_are_not_written_to_the_labs_directory(monkeypatch, tmp_path):
+    popen = Mock()
+    monkeypatch.setattr("subprocess.Popen", popen)
+    monkeypatch.setattr("lab.cgroups.create", lambda *_, **__: [])
+    topology = SimpleNamespace(directory=tmp_path, cgroup="lab")
+    variables = {"AWS_SECRET_ACCESS_KEY": "made-up", "https_proxy": "http://proxy.test"}
+    hosts.supervise(topology, "uplink", {"uplink": ["true"]}, variables)
+    assert "made-up" not in (tmp_path / "uplink.json").read_text()
+    assert variables.items() <= popen.call_args.kwargs["env"].items()
