@@ -13,7 +13,7 @@ from installer.host import Host, InstallError, Layout, prepare_environment
 
 # needrestart has just restarted this host's member, which may be the only one. The agent keeps running meanwhile.
 ANNOUNCE_TIMEOUT_S: Final = 60.0
-READY_TIMEOUT_S: Final = 300.0  # the announcement has expired by then
+READY_TIMEOUT_S: Final = 90.0  # apt waits meanwhile; an announcement that is not withdrawn expires by itself
 
 
 def run(host: Host, action: str) -> None:
