@@ -1,12 +1,19 @@
 """`steer monitoring install` checks Prometheus' targets and Grafana's data source."""
 
+import asyncio
 import json
 from contextlib import nullcontext
+from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
+from click.testing import CliRunner
 
-from monitoring import targets, verification
+from lab import monitoring_setup
+from monitoring import commands, standby, steps, targets, verification
+from monitoring.autoscaler import Connection
+from monitoring.settings import INSTALLED_URL, Settings
 from monitoring.state import Part, Status
 
 STARTED = Status((Part("prometheus", ready=True), Part("grafana", ready=True)), "", "secret")
@@ -82,3 +89,64 @@ def test_a_dead_node_or_member_does_not_fail_the_installation():
 def test_one_member_must_be_scraped():
     reply = listed(target("apiserver", error="401 Unauthorized"), *HEALTHY[1:])
     assert "401 Unauthorized" in targets.scrape_problem(reply, {"a"})
+
+
+EXTERNAL = "http://prometheus.test:9090"
+WITH_STANDBY = replace(STARTED, parts=(*STARTED.parts, Part(standby.NAME, ready=True)))
+
+
+@pytest.fixture
+def broken(answering, monkeypatch):
+    """A client of a cluster in which every check fails."""
+    monkeypatch.setattr(verification, "SCRAPE_TIMEOUT_S", -1)
+    monkeypatch.setattr("monitoring.autoscaler.probe", lambda _: (503, "connection refused"))
+    return answering()
+
+
+@pytest.mark.parametrize(
+    ("settings", "failed"),
+    [
+        (Settings(), ["prometheus", "grafana", standby.NAME]),
+        (Settings(prometheus_url=EXTERNAL), ["grafana", standby.NAME]),
+        (Settings(prometheus_url=EXTERNAL, grafana=False), [standby.NAME]),
+        (None, [standby.NAME]),
+    ],
+)
+async def test_an_installation_is_checked_as_far_as_its_settings_say(broken, settings, failed):
+    status = await verification.check_installation(broken, None, WITH_STANDBY, print, settings)
+    assert [part.name for part in status.parts if part.failed] == failed
+
+
+async def test_a_standby_that_is_not_ready_keeps_its_problem(broken):
+    current = replace(STARTED, parts=(Part(standby.NAME, ready=False, problem="no second node"),))
+    assert await verification.check_installation(broken, None, current, print) == current
+
+
+async def test_an_installation_fails_if_the_autoscaler_cannot_read_it(broken):
+    current = replace(STARTED, autoscaler=Connection(url=INSTALLED_URL))
+    status = await verification.check_installation(broken, None, current, print)
+    assert "the autoscaler cannot read it" in status.problems()[0]
+
+
+async def test_a_playbook_fails_if_the_standby_does_not_work(broken, monkeypatch):
+    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
+    with pytest.raises(SystemExit, match="not ready"):
+        await steps._verify(broken, None)
+
+
+async def test_a_lab_reports_a_standby_that_does_not_work(broken, monkeypatch):
+    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=WITH_STANDBY))
+    monkeypatch.setattr("lab.cluster.access", lambda _: None)
+    status = await monitoring_setup._verified(broken, None, 1, print)
+    assert "does not list its targets" in status.problems()[0]
+
+
+def test_the_command_fails_if_prometheus_does_not_scrape(broken, monkeypatch):
+    monkeypatch.setattr("monitoring.installation.installed_settings", AsyncMock(return_value={}))
+    monkeypatch.setattr("monitoring.installation.install", AsyncMock(return_value=[]))
+    monkeypatch.setattr("monitoring.installation.wait", AsyncMock(return_value=STARTED))
+    monkeypatch.setattr(commands, "_say_what_is_kept", AsyncMock())
+    session = SimpleNamespace(run=lambda work: asyncio.run(work(broken)), registry_config=lambda: None)
+    result = CliRunner().invoke(commands.install, obj=session, catch_exceptions=False)
+    assert result.exit_code == 1
+    assert "Prometheus is not ready" in result.output
