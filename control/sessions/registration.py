@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -104,8 +103,11 @@ async def ensure_node(
                 current = None
                 continue
             if CACHE_TTL not in current.metadata.annotations:
-                with suppress(ApiError):  # the node must be able to connect while the store is full
+                try:
                     await client.patch(Node, name, {"metadata": {"uid": current.uid, "annotations": {CACHE_TTL: "0"}}})
+                except ApiError as error:  # the node must be able to connect while the store is full
+                    log.debug("cannot annotate node %s: %s", name, error)
+                else:
                     current = None
                     continue
             if provider_id and not current.provider_id:

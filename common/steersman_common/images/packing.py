@@ -11,7 +11,7 @@ import tempfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import IO, Any, Final
+from typing import IO, Any, BinaryIO, Final, cast
 
 from steersman_common.images import expansion
 from steersman_common.process import scratch
@@ -23,7 +23,7 @@ def _open_zstd(file: IO[bytes]) -> Iterator[Any]:
     import zstandard  # noqa: PLC0415 - the light installation lacks it
 
     try:
-        with zstandard.open(file) as stream:
+        with zstandard.open(cast("BinaryIO", file)) as stream:
             yield stream
     except zstandard.ZstdError as error:
         raise _corrupt(error) from None

@@ -9,7 +9,6 @@ from typing import Final
 
 import msgspec
 
-from control.admission.serviceaccount import DEFAULT_ACCOUNT, ROOT_CA
 from control.insight.undo.actors import change_undone_by
 from control.insight.why.clues.story import is_person, writer
 from control.insight.why.cluster.source import Written
@@ -20,6 +19,7 @@ from control.store.history import PastWrite
 from steersman.document import Document
 from steersman.types.core import ObjectReference
 from steersman_common.backups.savedobjects import controller_of, is_ephemeral_claim
+from steersman_common.cluster.namespacedefaults import DEFAULT_ACCOUNT, ROOT_CA
 
 CLAIMS: Final = "persistentvolumeclaims"
 VOLUMES: Final = "persistentvolumes"
