@@ -37,7 +37,6 @@ def pass_through(session: Session, words: Sequence[str]) -> None:
 
 def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:
     """Return the namespace, and the content of a kubeconfig."""
-    environment.apply_namespace(session)
     try:
         environment.apply_cluster(session)
         cluster = configuration.load(session.config, session.cluster)
@@ -45,7 +44,9 @@ def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:
     except configuration.ConfigError:
         if needs_cluster:
             raise
-        return session.namespace or "default", ""
+        environment.apply_namespace(session, "default")
+        return session.namespace, ""
+    environment.apply_namespace(session, cluster.namespace)
     if session.acting:
         acting = dict(session.acting)
         document["users"][0]["user"] = {
@@ -54,4 +55,4 @@ def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:
             "as-uid": acting.get("impersonate-uid", ""),
             "as-groups": [value for key, value in session.acting if key == "impersonate-group"],
         }
-    return session.namespace or cluster.namespace, yaml.safe_dump(document)
+    return session.namespace, yaml.safe_dump(document)

@@ -1,7 +1,7 @@
 """Applies Helm's variables for the namespace, cluster and user. As with Helm, a flag overrides its variable.
 
 They are applied to the session, and hidden from Helm. The requests that `steer` makes itself, as for a rollback's volumes,
-then go where Helm's go.
+then go where Helm's go. Releases up to 0.6.0 ignored them, so a variable that changes the target causes a warning.
 """
 
 from __future__ import annotations
@@ -16,48 +16,70 @@ import yaml
 from steersman import config as configuration
 from steersman import kubeconfig
 from steersman.document import Document
+from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session
 from steersman_cli.packages.process import private_file
 
+CONTEXT: Final = "HELM_KUBECONTEXT"
 SERVER: Final = "HELM_KUBEAPISERVER"
 CA_FILE: Final = "HELM_KUBECAFILE"
 TOKEN: Final = "HELM_KUBETOKEN"  # noqa: S105 - a variable's name
 SERVER_NAME: Final = "HELM_KUBETLS_SERVER_NAME"
+CONNECTION: Final = (SERVER, CA_FILE, TOKEN, SERVER_NAME)
 INSECURE: Final = "HELM_KUBEINSECURE_SKIP_TLS_VERIFY"
 GO_TRUE: Final = ("1", "t", "T", "true", "True", "TRUE")
 
 
-def apply_namespace(session: Session) -> None:
-    session.namespace = session.namespace or os.environ.get("HELM_NAMESPACE", "")
+def apply_namespace(session: Session, configured: str) -> None:
+    """Select the namespace. `configured` is the default of the session's cluster."""
+    if session.namespace:
+        return
+    session.namespace = os.environ.get("HELM_NAMESPACE") or configured
+    if session.namespace != configured:
+        print_warnings([f"using namespace {session.namespace} from HELM_NAMESPACE instead of {configured}"])
 
 
 def apply_cluster(session: Session) -> None:
     """Select the cluster and the user. Raises ConfigError."""
+    variables = _without_overridden(session, [name for name in (CONTEXT, *CONNECTION) if os.environ.get(name)])
     if os.environ.get(INSECURE) in GO_TRUE:
         raise configuration.ConfigError(f"{INSECURE} is not supported: unset it, and set {CA_FILE} to the cluster's CA")
-    if (context := os.environ.get("HELM_KUBECONTEXT")) and not session.cluster:
-        session.config = session.config or Path(os.environ.get("KUBECONFIG") or Path.home() / ".kube" / "config")
-        session.cluster = context
-        _check(session, "HELM_KUBECONTEXT")
     _impersonate(session)
-    if overrides := [name for name in (SERVER, CA_FILE, TOKEN, SERVER_NAME) if os.environ.get(name)]:
-        content = yaml.safe_dump(_overridden(_configured(session)))
-        session.config = Path(click.get_current_context().with_resource(private_file(content)))
-        session.cluster = ""
-        _check(session, ", ".join(overrides))
-
-
-def _check(session: Session, variables: str) -> None:
+    if not variables:
+        return
+    names = ", ".join(variables)
+    if CONTEXT in variables:
+        session.config = session.config or Path(os.environ.get("KUBECONFIG") or Path.home() / ".kube" / "config")
+        session.cluster = os.environ[CONTEXT]
     try:
-        configuration.load(session.config, session.cluster)
+        if set(variables).intersection(CONNECTION):
+            content = yaml.safe_dump(_overridden(_configured(session)))
+            session.config = Path(click.get_current_context().with_resource(private_file(content)))
+            session.cluster = ""
+        server = kubeconfig.server_of(configuration.load(session.config, session.cluster))
     except configuration.ConfigError as error:
-        raise configuration.ConfigError(f"cannot apply {variables}: {error}") from None
+        raise configuration.ConfigError(f"cannot apply {names}: {error}") from None
+    print_warnings([f"using the cluster at {server} with the settings of {names}"])
+
+
+def _without_overridden(session: Session, variables: list[str]) -> list[str]:
+    """Drop the variables that name another cluster than a flag does, and the credentials for that cluster."""
+    overridden = {CONTEXT} if session.cluster else set()
+    if SERVER in variables and (session.cluster or session.config):
+        overridden.update(CONNECTION)
+    if ignored := [name for name in variables if name in overridden]:
+        print_warnings([f"ignoring {', '.join(ignored)}, because a flag selects the cluster"])
+    return [name for name in variables if name not in overridden]
 
 
 def _impersonate(session: Session) -> None:
+    """Act as the variables' user and groups, unless a flag names the user."""
     given = dict(session.acting)
-    if (user := os.environ.get("HELM_KUBEASUSER")) and "impersonate-user" not in given:
+    if "impersonate-user" in given:
+        return
+    if user := os.environ.get("HELM_KUBEASUSER"):
         session.acting += (("impersonate-user", user),)
+        print_warnings([f"acting as {user} from HELM_KUBEASUSER"])
     if "impersonate-group" not in given:
         groups = os.environ.get("HELM_KUBEASGROUPS", "").split(",")
         session.acting += tuple(("impersonate-group", group) for group in groups if group)
