@@ -23,8 +23,8 @@ def message(host: PodHost, container: Container, key: rt.ContainerKey, ended: rt
         text = message_file(host, key).read_bytes()[-MAX_MESSAGE:]
     if not text and ended.code != 0 and container.termination_message_policy == "FallbackToLogsOnError":
         text = _log_tail(log_file(host, key))
-    parts = (ended.message, text.decode("utf-8", "replace"))  # the runtime's message comes first, as with the kubelet
-    return ": ".join(part for part in parts if part)
+    # Programs parse this text. With the kubelet, containerd has no message of its own to put before it.
+    return text.decode("utf-8", "replace") or ended.message
 
 
 def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:

@@ -1,7 +1,7 @@
 """How an agent reports that a container was OOM-killed below its limits.
 
 Kubernetes has one reason, OOMKilled, for a container's limit and for a node's lack of memory. A status has no other
-field, so the termination message starts with a fixed sentence.
+field, so a container without a termination message of its own gets a fixed sentence.
 """
 
 from typing import Final
@@ -10,4 +10,4 @@ NODE_OUT_OF_MEMORY: Final = "The node ran out of memory before the container rea
 
 
 def was_by_node(termination_message: str) -> bool:
-    return termination_message.startswith(NODE_OUT_OF_MEMORY)
+    return termination_message == NODE_OUT_OF_MEMORY

@@ -13,6 +13,7 @@ from node.pods.spec import key_of, log_file, message_file
 from node.runtime.interface import ERR_IMAGE_PULL, Exit, RuntimeFailure
 from steersman.types import Pod, Secret
 from steersman_common.kubelet.security import security
+from steersman_common.pods.oomkills import NODE_OUT_OF_MEMORY
 
 
 def pull_auths(*arguments):
@@ -128,6 +129,9 @@ async def test_a_termination_message_comes_from_the_file_else_from_the_log_of_a_
     path.write_text("." * 5000 + "because")
     assert termination.message(node.host, container, key, Exit(1, "Error", now)).endswith("because")
     assert len(termination.message(node.host, container, key, Exit(1, "Error", now))) == 4096
+    path.write_text('{"step": 3}')
+    killed = Exit(137, "OOMKilled", now, NODE_OUT_OF_MEMORY)
+    assert termination.message(node.host, container, key, killed) == '{"step": 3}', "a controller may parse it"
     for attempt in (0, 1):
         (log.parent / f"{attempt}.log").touch()
     termination.forget_old_logs(node.host, key)
