@@ -13,8 +13,9 @@ removing a pod anywhere in the cluster changes only a few elements.
         ip saddr @pods-default/app=frontend-… meta l4proto 6 th dport { 80 } accept
 
 Only forwarded packets are checked, after a Service's address was translated. Traffic between the host and its own pods
-is allowed, except from the pods of an internal Compose network. Open connections are checked again when policies or labels change
-(`PolicySnapshot`). `steersman_common.network.ingressproxy` decides which sets contain the other nodes' Ingress proxies.
+is allowed, except from the pods of an internal Compose network. Open connections are checked again when policies or
+labels change (`PolicySnapshot`).
+`steersman_common.network.ingressproxy` decides which sets contain the other nodes' Ingress proxies.
 Source: the NetworkPolicy API; its meaning is modelled in `steersman_common.network.networkpolicies`.
 """
 

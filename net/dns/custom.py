@@ -63,17 +63,22 @@ class CustomNames:
             record.type == CNAME for record in self._zone.answer(name[:-1], kind).records
         )
 
-    async def resolve(self, name: str, kind: int, client: str, cnames: int = 0) -> Reply:
-        """Answer a query, and follow CNAMEs. Raises dnslib's errors if a rewritten name or a response is invalid."""
+    async def resolve(self, name: str, kind: int, client: str, cnames: int = 0, *, may_forward: bool = True) -> Reply:
+        """Answer a query, and follow CNAMEs. Raises dnslib's errors if a rewritten name or a response is invalid.
+
+        Without `may_forward`, a name that only another server knows does not exist.
+        """
         target, kind, action = self._route(name, kind, client)
         action = action or self._from_zone(target, kind)
+        if isinstance(action, Forward) and not may_forward:
+            return Reply(NXDOMAIN)
         reply = await self._forward(action, target, kind) if isinstance(action, Forward) else action
         # glibc discards records for another name than it asked for.
         answer = [renamed(record, name) if record.rname == target else record for record in reply.answer]
         if isinstance(action, Reply) and answer and answer[-1].rtype == CNAME and kind not in (CNAME, ANY):
             if cnames == MAX_CNAMES:
                 return Reply(SERVFAIL)
-            reply = await self.resolve(str(answer[-1].rdata).lower(), kind, client, cnames + 1)
+            reply = await self.resolve(str(answer[-1].rdata).lower(), kind, client, cnames + 1, may_forward=may_forward)
             if reply.rcode in (REFUSED, SERVFAIL):
                 return Reply(answer=answer) if reply.rcode == REFUSED else reply
             answer += reply.answer

@@ -126,9 +126,8 @@ class DnsServer:
             return _counted(refusal(query, rcode), rcode)
         try:
             if self._custom and self._custom.affects(f"{name}.", record.q.qtype, client):
-                answer: bytes | Question = Question(query, record, custom=self._custom, client=client)
-            else:
-                answer = self._answer(query, record, name, stream=stream)
+                return Question(query, record, custom=self._custom, client=client)
+            answer = self._answer(query, record, name, stream=stream)
         except Exception:
             log.exception("cannot answer the DNS query for %r", name)
             return _counted(refusal(query, SERVFAIL), SERVFAIL)
@@ -178,7 +177,8 @@ class DnsServer:
         """Ask the upstream resolvers. If none replies, return SERVFAIL so that the client may retry."""
         query, record = question.query, question.record
         if question.custom:
-            return await _custom_response(question.custom, question, stream=stream)
+            may_forward = question.client not in self.internal_clients
+            return await _custom_response(question.custom, question, stream=stream, may_forward=may_forward)
         if question.target:  # resolve the target of a cluster name's CNAME, and return both records
             lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
             lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
@@ -267,11 +267,12 @@ class DnsServer:
             writer.close()
 
 
-async def _custom_response(custom: CustomNames, question: Question, *, stream: bool) -> bytes:
+async def _custom_response(custom: CustomNames, question: Question, *, stream: bool, may_forward: bool) -> bytes:
     record = question.record
     reply = record.reply(ra=1, aa=0)
     try:
-        rcode, *sections = await custom.resolve(str(record.q.qname).lower(), record.q.qtype, question.client)
+        name = str(record.q.qname).lower()
+        rcode, *sections = await custom.resolve(name, record.q.qtype, question.client, may_forward=may_forward)
         reply.header.rcode = rcode
         reply.rr, reply.auth, reply.ar = map(list, sections)
         return _counted(pack(reply, record, stream=stream), rcode)

@@ -18,7 +18,7 @@ pass this host, and rejects packets to a ClusterIP without endpoints:
     forward       refuses Services without endpoints, and looks up the sender's policies in `egress` (`networkpolicies.py`)
     ingress-policies  looks up the recipient's policies in `ingress`
     host-input    keeps clients from reaching the host's own servers at a load balancer's address
-    internal-pods  refuses the pods in the set `internal` every server of the host but DNS
+    internal-pods  refuses the pods in the set `internal` every server of the host but DNS and the mesh's proxy
     mesh-…        the same policies, for connections that the mesh redirects to the host's proxy (`mesh.py`);
                   `forward` rejects all other connections to pod ports in the set `strict`
 
@@ -30,7 +30,7 @@ from __future__ import annotations
 from net.ipam import gateway
 from net.kernel import sources
 from net.kernel.conntrack import FORBIDDEN
-from net.kernel.mesh import DSCP, INBOUND
+from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from net.kernel.ruleset import FixedChain, Rule, RuleTable, Table, any_link, any_range, table_name
 from net.kernel.servicesyntax import DROP_MARK, KEEP_SOURCE_MARK
 from net.plan import BRIDGE, TUNNELS
@@ -125,7 +125,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             ),
         ),
         "refuse": FixedChain("", ("meta l4proto 6 reject with tcp reset", f"reject with {icmp} type port-unreachable")),
-        "internal-pods": FixedChain("", _only_dns(host)),
+        "internal-pods": FixedChain("", _only_dns_and_mesh(host, bridge)),
         "guard": FixedChain(
             "type filter hook prerouting priority -150;",
             (*_loopback_balancers(host), *GUARD[host.family], established, *sources.routed(host)),
@@ -205,10 +205,16 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     }
 
 
-def _only_dns(host: HostNetwork) -> tuple[str, ...]:
-    """Refuse connections to the host, except to its DNS server. ICMP passes, because IPv6 finds neighbours with it."""
+def _only_dns_and_mesh(host: HostNetwork, bridge: str) -> tuple[str, ...]:
+    """Refuse connections to the host, except to its DNS server and those that the mesh redirects to its proxy.
+
+    The proxy connects from the client's namespace, where policies apply. ICMP passes: IPv6 finds neighbours with it.
+    """
+    to_proxy = (
+        f"ct status dnat {host.family.ip} daddr {bridge} tcp dport {port} accept" for port in (OUTBOUND, INBOUND)
+    )
     to_dns = f"{host.family.ip} daddr {host.dns_ip} meta l4proto {{ 6, 17 }} th dport 53 accept"
-    return (*([to_dns] if host.dns_ip else []), "meta l4proto != { 1, 58 } goto refuse")
+    return (*([to_dns] if host.dns_ip else []), *to_proxy, "meta l4proto != { 1, 58 } goto refuse")
 
 
 def _loopback_balancers(host: HostNetwork) -> tuple[str, ...]:

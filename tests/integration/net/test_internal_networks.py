@@ -1,8 +1,11 @@
 """The pods of an internal Compose network reach neither their node nor, through its DNS server, outside names."""
 
+import socket
+
 import pytest
 from dnslib import RCODE, DNSRecord
 
+from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from steersman.types import Namespace
 from steersman.types.networking import NetworkPolicy
 from steersman_common.network.networkpolicies import INTERNAL_NETWORK
@@ -41,6 +44,30 @@ async def test_an_internal_pod_cannot_connect_to_its_node(cluster, world, ip_fam
         set_default(cluster, "false")
         await cluster.sync()
         assert await cluster.reaches(db, host.addresses[-1])
+
+
+async def test_an_internal_pod_reaches_the_meshs_proxy_only_through_its_redirects(cluster, world):
+    """The proxy connects from the client's namespace, so policies still decide what the pod reaches."""
+
+    def as_its_proxy():
+        with socket.socket() as channel:
+            channel.setsockopt(socket.SOL_IP, socket.IP_TOS, DSCP << 2)
+            channel.settimeout(PATIENCE_S)
+            channel.connect((web.address, 8080))
+            return channel.recv(2)
+
+    host = world.hosts[0]
+    db = await cluster.pod("db", host)
+    web = await cluster.pod("web", host)
+    world.service("web", cluster.service_ip, 80, [web], 8080)
+    cluster.mesh["default/web"] = "enabled"
+    await cluster.policy("to-pods", egress=[{"to": [{"podSelector": {}}]}], policyTypes=["Egress"])
+    async with answering(world, host.netns, OUTBOUND, "out"), answering(world, host.netns, INBOUND, "in"):
+        assert await cluster.reaches(db, cluster.service_ip, 80)
+        assert await world.in_netns(db.netns, as_its_proxy) == b"in"
+        for port in (OUTBOUND, INBOUND):
+            assert await cluster.reaches(web, host.addresses[0], port)
+            assert not await cluster.reaches(db, host.addresses[0], port)
 
 
 @pytest.fixture

@@ -206,3 +206,26 @@ def test_the_dns_process_gets_the_configuration_only_when_it_changes():
     assert state.dns_update(["default/web"]).custom is None
     state.view = NetworkView()
     assert state.dns_update(()).custom == {}
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("near.default.svc.cluster.local", f"{WEB}. 10.96.0.7"),
+        ("login.example", "10.96.0.7"),
+        ("one.example", "192.0.2.1"),
+        ("db.corp", "NXDOMAIN"),
+        ("away.default.svc.cluster.local", "example.org."),  # without an address
+    ],
+)
+async def test_an_internal_client_gets_the_answers_that_need_no_other_server(server, name, expected):
+    add(server._zone, "away", {"type": "ExternalName", "externalName": "example.org"})
+    server.internal_clients = frozenset(["10.244.0.2"])
+    assert await lookup(server, name) == expected
+
+
+async def test_a_template_against_ipv6_does_not_hide_services_from_an_internal_client(server):
+    """To musl, NXDOMAIN for one type means that the name does not exist."""
+    customize(server, {"ipv4.override": "template ANY AAAA {\n rcode NOERROR\n}"})
+    server.internal_clients = frozenset(["10.244.0.2"])
+    assert await lookup(server, WEB, "AAAA") == "NOERROR"
