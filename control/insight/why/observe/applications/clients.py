@@ -214,7 +214,7 @@ class _Connection:
             pod=pod.name,
             outcome=outcome,
         )
-        if outcome is Outcome.REFUSED:  # the packets arrived, because a NetworkPolicy would drop them silently
+        if outcome is Outcome.REFUSED and not verdict.is_refusal:  # the packets arrived: a policy would drop them
             return (
                 symptom("", attempt, "check that it listens" + (" on ::" if ":" in pod.status.pod_ip else ""))
                 if listens

@@ -22,6 +22,7 @@ from steersman.types.networking import NetworkPolicy
 from steersman_common.network import ingressproxy
 from steersman_common.network import networkpolicies as rules
 from steersman_common.network.ipfamilies import family_of
+from steersman_common.newdefaults import INTERNAL_NETWORKS, is_on
 
 UNREACHABLE = "is unreachable"
 
@@ -96,17 +97,24 @@ def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Exp
 
 
 class Verdict(NamedTuple):
-    """The NetworkPolicy decision on a connection. `doubt` is set if the caller may not read all relevant objects."""
+    """The NetworkPolicy decision on a connection. `doubt` is set if the caller may not read all relevant objects.
+
+    With `is_refusal`, a denied connection is refused. Otherwise its packets are dropped.
+    """
 
     text: str
     denial: Explanation | None = None
     doubt: str = ""
+    is_refusal: bool = False
 
 
 def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> Verdict:
     """Whether policies let one pod reach a port of another."""
     on_host = client.spec.host_network or server.spec.host_network
-    if client.uid == server.uid or (on_host and client.spec.node_name == server.spec.node_name):
+    same_node = client.spec.node_name == server.spec.node_name
+    if same_node and server.spec.host_network and (refusal := _refusal_by_node(view, client)):
+        return refusal
+    if client.uid == server.uid or (on_host and same_node):
         return Verdict("none applies within a pod, or between a node and its pods")
     namespaces = dict.fromkeys((client.namespace, server.namespace))
     policies = [policy for namespace in namespaces for policy in _policies(view, namespace)]
@@ -165,6 +173,24 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
         ),
     )
     return Verdict(str(decision), denial)
+
+
+def _refusal_by_node(view: View, pod: Pod) -> Verdict | None:
+    """Return the denial of all connections from a pod to its own node, if the pod is on an internal Compose network."""
+    for policy in _policies(view, pod.namespace):
+        is_confined = (
+            policy.is_internal and not pod.spec.host_network and policy.subjects.pods.matches(pod.metadata.labels)
+        )
+        if is_confined and is_on(view.get(Namespace, "", "kube-system"), INTERNAL_NETWORKS):
+            cause = Cause(
+                "network-policy-blocks",
+                "{object} puts pod {pod} on an internal network, which cannot reach its node",
+                object=Ref("NetworkPolicy", pod.namespace, policy.key.partition("/")[2]),
+                pod=pod.name,
+            )
+            denial = wrong(UNREACHABLE, cause, "add the client's Compose service to a network that is not internal")
+            return Verdict(str(cause), denial, is_refusal=True)
+    return None
 
 
 def _with_missing_label(
