@@ -78,7 +78,7 @@ class DockerCompose:
         if self.files:
             return replace(self, files=(*self.files, override))
         # With --file, docker-compose would skip the working directory's .env, which may also set COMPOSE_FILE.
-        lines = self._run("config", "--environment").splitlines()
+        lines = self._run("config", "--environment", "--no-consistency").splitlines()
         settings = dict(line.split("=", 1) for line in lines if line.startswith("COMPOSE_") and "=" in line)
         separator = settings.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
         files = settings.get("COMPOSE_FILE") or separator.join(map(str, default_files))

@@ -76,6 +76,13 @@ def test_a_config_keeps_all_its_lines_if_the_env_file_names_the_compose_file(fol
     assert load().document["configs"]["c"]["content"] == "one\ntwo"
 
 
+def test_a_secret_is_read_if_a_service_depends_on_one_of_an_enabled_profile(folder):
+    services = "services: {a: {image: a, secrets: [p], depends_on: [b]}, b: {image: b, profiles: [data]}}"
+    (folder / "compose.yaml").write_text(f"{services}\nsecrets: {{p: {{environment: P}}}}\n")
+    (folder / ".env").write_text("P=one\n")
+    assert load(profiles=["data"]).document["secrets"]["p"]["content"] == "one"
+
+
 def test_a_line_of_another_value_does_not_set_a_secret(folder):
     (folder / "compose.yaml").write_text("services: {a: {image: a, secrets: [p]}}\nsecrets: {p: {environment: P}}\n")
     (folder / ".env").write_text("OTHER='one\nP=two'\n")
