@@ -475,7 +475,20 @@ def test_a_volume_that_was_detached_by_force_is_not_mounted_after_a_boot(node: A
         mounts.unmount(point)
     (one.root / "csi").symlink_to("records")
     monkeypatch.setattr("node.volumes.csi.manager.CONTROL_PLANE_TIMEOUT_S", 0.0)
-    one.agent = CSIManager("node-1", one.root, one.root, "two", Mock(), Mock(), {}, Mock(), Mock(), in_thread, Mock())
+    one.agent = CSIManager(
+        "node-1",
+        one.root,
+        one.root,
+        "two",
+        Mock(),
+        Mock(),
+        {},
+        Mock(),
+        Mock(),
+        in_thread,
+        Mock(),
+        on_drivers_changed=Mock(),
+    )
     one.restart(boot="two")
 
     with pytest.raises(VolumeWaits, match="waiting for the control plane"):
