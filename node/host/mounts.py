@@ -118,11 +118,21 @@ def share(directory: Path) -> None:
     """Propagate mounts below a directory to and from containers that mount it as Bidirectional. Raises OSError."""
     directory = directory.resolve()
     innermost = _innermost(directory)
-    if any(field.startswith("shared:") for field in innermost[6 : innermost.index("-")]):
+    if _is_shared(innermost):
         return
     if unescaped(innermost[4]) != str(directory):
         mount(str(directory), directory, flags=MS_BIND | MS_REC)
     mount("none", directory, flags=MS_SHARED)
+
+
+def has_shared_mounts(place: Path) -> bool:
+    """Whether a mount at or below a place passes unmounts on to others. Does not touch a mount that hangs."""
+    place = place.parent.resolve() / place.name
+    return any(_is_shared(fields) and Path(unescaped(fields[4])).is_relative_to(place) for fields in table())
+
+
+def _is_shared(fields: list[str]) -> bool:
+    return any(field.startswith("shared:") for field in fields[6 : fields.index("-")])
 
 
 def type_at(directory: Path) -> str:

@@ -34,19 +34,35 @@ def bind_mount(top: Path, parts: Iterable[str], place: Path, flags: int = 0) -> 
 
 def bind_host_path(top: Path, parts: Iterable[str], place: Path) -> Path:
     """Like `bind_mount`, but with the host's mounts below the subPath. Raises OSError."""
-    isolate(place)
+    unmount_host_path(place)
     bind_mount(top, parts, place, kernel.MS_REC)
-    isolate(place)
+    _isolate(place)
     return place
 
 
-def isolate(place: Path) -> None:
-    """Make the mounts at `place` follow the host's in one direction only. Raises OSError.
+def unmount_host_path(place: Path) -> None:
+    """Undo `bind_host_path`, and leave the host's own mounts alone. Raises OSError."""
+    # What the host has mounted on the subPath since is stacked on top.
+    for _layer in range(kernel.mounts_below(place.parent).count(place.parent.resolve() / place.name)):
+        if kernel.has_shared_mounts(place):  # an agent was killed just after it mounted
+            _isolate(place)
+        kernel.unmount(place)
+
+
+def _isolate(place: Path) -> None:
+    """Make the mounts at `place` follow the host's in one direction only. Fails or hangs if an NFS mount is stale.
 
     Otherwise, unmounting `place` would also unmount the host's own mounts below the subPath.
     """
-    if kernel.is_mount(place):
-        kernel.mount("none", place, flags=kernel.MS_SLAVE | kernel.MS_REC)
+    kernel.mount("none", place, flags=kernel.MS_SLAVE | kernel.MS_REC)
+
+
+def _open_child(parent: int, name: str) -> int:
+    """Open a directory's entry. Only O_DIRECTORY triggers an automount."""
+    try:
+        return os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_DIRECTORY, dir_fd=parent)
+    except NotADirectoryError:
+        return os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
 
 
 def opened(top: Path, parts: Iterable[str]) -> int:
@@ -62,7 +78,7 @@ def opened(top: Path, parts: Iterable[str]) -> int:
             with suppress(FileExistsError):
                 os.mkdir(part, dir_fd=handle)
                 created = True
-            child = os.open(part, os.O_PATH | os.O_NOFOLLOW, dir_fd=handle)
+            child = _open_child(handle, part)
             os.close(handle)
             handle = child
             if created and stat.S_ISDIR(os.fstat(handle).st_mode):

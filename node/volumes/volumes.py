@@ -27,7 +27,7 @@ from node.volumes.interface import AttachLimitExceeded, VolumeError, VolumeWaits
 from node.volumes.plugin import NodeIsFullError, NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.provisioned import KeepFree, keep_all
 from node.volumes.served import MountedVolume, ServedVolumes
-from node.volumes.subpath import bind_host_path, bind_mount, isolate, opened
+from node.volumes.subpath import bind_host_path, bind_mount, opened, unmount_host_path
 from steersman.types.core import Container, Pod, Volume
 from steersman_common.kubelet.claims import mode_mismatch
 from steersman_common.kubelet.payload import group_of, payload
@@ -258,7 +258,7 @@ class Volumes:
                 return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
             if volume.empty_dir is not None:
                 return bind_mount(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
-            if volume.host_path is not None and self._can_pin(path, mount):
+            if volume.host_path is not None and path != top and self._can_pin(path, mount):
                 return bind_host_path(top, path.relative_to(top).parts, self._parts / pod.uid / f"{OF_HOST}{name}")
             if _has_payload(volume) and path != top and not relative.startswith(".."):
                 return self._copy_sub_path(pod, top, relative, name)
@@ -299,7 +299,7 @@ class Volumes:
         """Unmount a pod's volumes and delete the ephemeral ones. Raises ConfigError or OSError if a mount remains."""
         self._pod_locks.pop(uid, None)
         for place in (self._parts / uid).glob(f"{OF_HOST}*"):
-            isolate(place)  # an agent may have been killed just after it mounted
+            unmount_host_path(place)
         kernel.remove_mount_points(self._parts / uid)
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)

@@ -1,6 +1,8 @@
 """The subPath of a hostPath volume, with real mounts."""
 
+import errno
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -28,9 +30,9 @@ def volumes(disk) -> Volumes:
     return Volumes(disk.folder / "state/pods")
 
 
-def source_of(volumes: Volumes, host: Path) -> Path:
-    """Return what the runtime would mount for the subPath `logs`."""
-    container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/logs", "subPath": "logs"}]}
+def source_of(volumes: Volumes, host: Path, sub_path: str = "logs") -> Path:
+    """Return what the runtime would mount for a subPath."""
+    container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/logs", "subPath": sub_path}]}
     spec = {"volumes": [{"name": "v", "hostPath": {"path": str(host)}}], "containers": [container]}
     pod = Pod.from_dict({"metadata": {"name": "p", "uid": "u"}, "spec": spec})
     volumes.set_up(pod, Surroundings())
@@ -57,3 +59,45 @@ def test_a_disk_below_the_sub_path_is_visible_and_stays_mounted(volumes, host, i
     volumes.tear_down("u")
     assert (host / "logs/disk/rows").exists()
     assert mounts.mounts_below(host.parent) == [host / "logs/disk", host]
+
+
+def test_a_container_restarts_after_the_host_mounted_a_disk_on_the_sub_path(volumes, host):
+    source_of(volumes, host)
+    mounts.mount_tmpfs(host / "logs")
+    (host / "logs/name").write_text("disk")
+    assert (source_of(volumes, host) / "name").read_text() == "disk"
+    volumes.tear_down("u")
+    assert mounts.mounts_below(host.parent) == [host / "logs", host]
+
+
+def test_a_pod_is_torn_down_although_its_sub_path_is_stale(volumes, host, monkeypatch):
+    """Unlike umount(2), mount(2) asks an NFS server about its target."""
+    source_of(volumes, host)
+    monkeypatch.setattr(mounts, "mount", Mock(side_effect=OSError(errno.ESTALE, "Stale file handle")))
+    volumes.tear_down("u")
+    assert mounts.mounts_below(host.parent) == [host]
+
+
+def test_the_hosts_disk_stays_mounted_if_the_agent_was_killed_while_it_mounted(volumes, host, monkeypatch):
+    mounts.mount_tmpfs(host / "logs/disk")
+    with monkeypatch.context() as killed:
+        killed.setattr("node.volumes.subpath._isolate", Mock())
+        source_of(volumes, host)
+    volumes.tear_down("u")
+    assert mounts.mounts_below(host.parent) == [host / "logs/disk", host]
+
+
+def test_a_file_can_be_its_own_sub_path(volumes, host):
+    assert source_of(volumes, host / "logs/name", ".").read_text() == "logs"
+
+
+def test_a_sub_path_that_is_an_automount_point_is_mounted_first(volumes, host):
+    """In debugfs, `tracing` is such a point, and needs no daemon."""
+    try:
+        mounts.mount("none", host / "logs", "debugfs", mounts.MS_RDONLY)
+    except OSError:
+        pytest.skip("debugfs cannot be mounted")
+    if "tracing" not in [path.name for path in (host / "logs").iterdir()]:
+        pytest.skip("this kernel does not mount tracefs in debugfs")
+    assert mounts.type_at(source_of(volumes, host, "logs/tracing")) == "tracefs"
+    assert mounts.is_mount(host / "logs/tracing")
