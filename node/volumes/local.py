@@ -102,8 +102,11 @@ class LocalPlugin(VolumePlugin):
             self._grow_device(use)
 
     def _grow_device(self, use: VolumeUse) -> None:
-        if use.volume is not None and not use.read_only:
-            devicegrowth.grow(Path(use.source["path"]), self._mounts.path(use), provisioned.size_of(use.volume))
+        assert use.volume is not None
+        device = Path(use.source["path"])
+        capacity = provisioned.size_of(use.volume)
+        if devicegrowth.was_raised(device, use.volume.uid, capacity, self._notes) and not use.read_only:
+            devicegrowth.grow(device, self._mounts.path(use), capacity)
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:

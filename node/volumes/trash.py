@@ -224,13 +224,13 @@ class Trash:
                     progress.is_kept = True
                     self._warn(trashed, "TrashNotErased", f"left the trash, but nothing was erased: {problem}")
                 progress.is_erased = progress.is_empty = True
-                self._freed_at[progress.device] = self._clock.monotonic()
+                self._note_erasure(progress.device)
             elif needs_space:
                 if refusal := await self._in_thread(erasure.erase_unconfirmed, trashed, self._users()):
                     self._record_failure(trashed, refusal)
                     return
                 progress.is_empty = True
-                self._freed_at[progress.device] = self._clock.monotonic()
+                self._note_erasure(progress.device)
             elif progress.device is None and not progress.is_empty:
                 progress.is_empty = not await self._in_thread(trashfiles.release, trashed, self._notes)
                 progress.device = await self._in_thread(trashfiles.device_of, trashed)
@@ -240,6 +240,13 @@ class Trash:
             return
         if progress.is_empty:
             self._report(trashed)
+
+    def _note_erasure(self, device: int | None) -> None:
+        """Note that a disk has more space. Clones of the erased volume may now have its blocks to themselves."""
+        self._freed_at[device] = self._clock.monotonic()
+        for progress in self._progress.values():
+            if progress.device == device and progress.recount_at < math.inf and not progress.is_empty:
+                progress.usage = None
 
     async def _has_removed_images(self, device: int) -> bool:
         if self._remove_images is None:
@@ -289,7 +296,7 @@ class Trash:
         """The volumes to erase for the first reserved volume that the trash can make room for."""
         for volume in volumes:
             if (missing := _waiting_reservation(device, volume) - disk.f_bavail * disk.f_frsize) > 0:
-                entries = [self._entry(trashed, inodes=False) for trashed in candidates]
+                entries = self._entries(candidates, inodes=False)
                 kept = trashshares.guaranteed(entries, disk.f_blocks * disk.f_frsize)
                 if chosen := trashshares.for_reservation(entries, kept, provisioned.namespace_of(volume), missing):
                     return chosen
@@ -306,25 +313,38 @@ class Trash:
             threshold, margin = levels.threshold[inodes], levels.margin[inodes]
             if free >= 2 * max(threshold, margin):  # count the files before the space is needed, as that is slow
                 continue
-            entries = [self._entry(trashed, inodes) for trashed in candidates]
+            entries = self._entries(candidates, inodes)
             kept = trashshares.guaranteed(entries, capacity)
             reserve = max(margin * RESERVE_SHARE, 0 if inodes else diskimage.MINIMUM_ROOM)
             if chosen := trashshares.for_shortage(entries, kept, free, threshold, margin, reserve):
                 return chosen
         return []
 
-    def _entry(self, trashed: TrashedVolume, inodes: bool) -> trashshares.Entry:
-        return trashshares.Entry(trashed.uid, trashed.spec.namespace, self._usage(trashed)[inodes])
+    def _entries(self, candidates: Sequence[TrashedVolume], inodes: bool) -> list[trashshares.Entry]:
+        return [
+            trashshares.Entry(trashed.uid, trashed.spec.namespace, usage[inodes])
+            for trashed, usage in zip(candidates, self._usages(candidates), strict=True)
+        ]
 
-    def _usage(self, trashed: TrashedVolume) -> tuple[int, int]:
-        progress = self._progress.get(trashed.uid) or _Progress()
+    def _usages(self, candidates: Sequence[TrashedVolume]) -> list[tuple[int, int]]:
+        """Count each volume once. Where volumes can share blocks, count them together, and repeatedly."""
+        progresses = [self._progress.get(trashed.uid) or _Progress() for trashed in candidates]
         began = self._clock.monotonic()
-        if progress.usage is None or began >= progress.recount_at:
-            progress.usage = trashfiles.usage(trashed)
-            if extents.can_share(Path(trashed.path).parent):
-                now = self._clock.monotonic()
+        current = [usage for progress in progresses if (usage := progress.usage) and began < progress.recount_at]
+        if len(current) == len(candidates):
+            return current
+        if extents.can_share(Path(candidates[0].path).parent):
+            usages = trashfiles.usages(candidates)
+            now = self._clock.monotonic()
+            for progress, usage in zip(progresses, usages, strict=True):
+                progress.usage = usage
                 progress.recount_at = now + max(RECOUNT_S, RECOUNT_FACTOR * (now - began))
-        return progress.usage
+            return usages
+        usages = []
+        for trashed, progress in zip(candidates, progresses, strict=True):
+            progress.usage = progress.usage or trashfiles.usage(trashed)
+            usages.append(progress.usage)
+        return usages
 
     async def _erase_early(self, victims: Sequence[TrashedVolume]) -> None:
         if not victims:
@@ -336,9 +356,10 @@ class Trash:
                 break
             await self._sleep(CONFIRM_S / CONFIRM_POLLS)
         requested = {trashed.uid: trashed for trashed in victims}
+        usages = {trashed.uid: self._progress[trashed.uid].usage for trashed in victims}
         for trashed in self._unused():
             if trashed.uid in requested and (trashed.state == ERASING or trashed is requested[trashed.uid]):
-                size, inodes = self._progress[trashed.uid].usage or (0, 0)
+                size, inodes = usages[trashed.uid] or (0, 0)
                 await self._advance(trashed, needs_space=True)
                 if self._progress[trashed.uid].is_empty and not self._progress[trashed.uid].is_kept:
                     freed = f"{size / 2**20:.1f} MiB and {inodes + 1} inodes"

@@ -6,6 +6,7 @@ is left alone.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from node.host import mounts
@@ -52,10 +53,22 @@ def device_of(trashed: TrashedVolume) -> int:
 
 def usage(trashed: TrashedVolume) -> tuple[int, int]:
     """The bytes and inodes that erasing a volume would free, not counting its own inode."""
-    path = Path(trashed.path)
+    return usages([trashed])[0]
+
+
+def usages(volumes: Sequence[TrashedVolume]) -> list[tuple[int, int]]:
+    """The `usage` of several volumes of one disk. Blocks that they share with each other count for an earlier one."""
+    shared_extents: list[list[extents.Extent]] = [[] for _ in volumes]
+    own = [_own_usage(Path(trashed.path), found) for trashed, found in zip(volumes, shared_extents, strict=True)]
+    repeated = extents.repeated_bytes(shared_extents)
+    return [(size + more, inodes) for (size, inodes), more in zip(own, repeated, strict=True)]
+
+
+def _own_usage(path: Path, shared_extents: list[extents.Extent]) -> tuple[int, int]:
+    """Return a volume's usage without its shared blocks, which are added to `shared_extents`."""
+    found = shared_extents if extents.can_share(path.parent) else None
     image = staging.image_at(path)
-    without_shared = extents.can_share(path.parent)
     if image.exists():
-        return file_size(image, image.stat(), without_shared=without_shared), 0
-    size, inodes = tree_size(path, without_shared=without_shared)
+        return file_size(image, image.stat(), found), 0
+    size, inodes = tree_size(path, found)
     return size, inodes - 1

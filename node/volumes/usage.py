@@ -12,18 +12,23 @@ from node.host.commands import run
 from node.volumes import extents
 
 
-def file_size(path: str | Path, status: os.stat_result, *, without_shared: bool) -> int:
-    """Return a file's disk usage in bytes. `without_shared` omits the blocks that it shares with a clone."""
+def file_size(path: str | Path, status: os.stat_result, shared: list[extents.Extent] | None) -> int:
+    """Return a file's disk usage in bytes. With `shared`, the blocks that it shares are added to that list instead."""
     size = status.st_blocks * 512  # st_blocks is always in units of 512 bytes
-    if without_shared and size and stat.S_ISREG(status.st_mode):
-        return max(0, size - extents.shared_bytes(path))
-    return size
+    if shared is None or not size or not stat.S_ISREG(status.st_mode):
+        return size
+    found = extents.shared_extents(path)
+    shared.extend(found)
+    return max(0, size - sum(extent.length for extent in found))
 
 
-def tree_size(directory: Path, *, without_shared: bool = False) -> tuple[int, int]:
-    """Return a tree's disk usage in bytes and inodes. Hard links count once, and vanished files are skipped."""
+def tree_size(directory: Path, shared: list[extents.Extent] | None = None) -> tuple[int, int]:
+    """Return a tree's disk usage in bytes and inodes. Hard links count once, and vanished files are skipped.
+
+    `shared` is passed to `file_size`.
+    """
     try:
-        return _walk(directory, without_shared=without_shared)
+        return _walk(directory, shared)
     except OSError as error:
         if error.errno != errno.ENAMETOOLONG:
             raise
@@ -34,7 +39,7 @@ def tree_size(directory: Path, *, without_shared: bool = False) -> tuple[int, in
     return size, inodes
 
 
-def _walk(directory: Path, *, without_shared: bool) -> tuple[int, int]:
+def _walk(directory: Path, shared: list[extents.Extent] | None) -> tuple[int, int]:
     total, inodes, seen, waiting = 0, 1, set(), [directory]
     while waiting:
         with suppress(FileNotFoundError, NotADirectoryError), os.scandir(waiting.pop()) as entries:
@@ -44,7 +49,7 @@ def _walk(directory: Path, *, without_shared: bool) -> tuple[int, int]:
                     if (status.st_dev, status.st_ino) not in seen:
                         if status.st_nlink > 1:
                             seen.add((status.st_dev, status.st_ino))
-                        total += file_size(entry.path, status, without_shared=without_shared)
+                        total += file_size(entry.path, status, shared)
                         inodes += 1
                     if entry.is_dir(follow_symlinks=False):
                         waiting.append(Path(entry.path))

@@ -8,6 +8,7 @@ import pytest
 
 from node.host.commands import run
 from node.volumes import devicegrowth, diskimage, trashfiles
+from node.volumes.local import LocalPlugin
 from tests.integration.volumes.conftest import MIB, Disk, free
 from tests.integration.volumes.trashhost import Host
 from tests.support.patience import until
@@ -51,11 +52,24 @@ def test_the_file_system_of_a_device_grows_when_its_volume_is_raised(disk: Disk,
 @pytest.mark.parametrize(("options", "grows"), [([], True), (["ro"], False)])
 def test_a_volume_that_was_raised_while_unused_grows_at_a_writable_mount(disk: Disk, options, grows) -> None:
     device = device_with(disk, "xfs")
+    disk.plugin.set_up(disk.use(f"{DEVICE_MIB}Mi", made=False, path=str(device)))
+    disk.plugin.tear_down(disk.user.uid)
+    disk.plugin = LocalPlugin(disk.notes, disk.folder / "mounts")
     double(disk, device)
     use = disk.use(f"{2 * DEVICE_MIB}Mi", made=False, path=str(device), mountOptions=options)
     place = disk.plugin.set_up(use)
     disk.plugin.refresh(use)
     assert (total_mib(place) > DEVICE_MIB) == grows
+
+
+def test_a_file_system_keeps_its_size_unless_its_volume_is_raised(disk: Disk) -> None:
+    """A volume's capacity is often only nominal, and XFS cannot shrink again."""
+    device = device_with(disk, "xfs")
+    double(disk, device)
+    use = disk.use("1Ti", made=False, path=str(device))
+    place = disk.plugin.set_up(use)
+    disk.plugin.refresh(use)
+    assert total_mib(place) <= DEVICE_MIB
 
 
 @pytest.mark.parametrize("options", [("-b", "1024"), ("-b", "4096", "-O", "^64bit")])
@@ -76,6 +90,8 @@ def host_on(disk: Disk, kind: str) -> Host:
 def test_blocks_that_a_clone_shares_do_not_count_as_trash(disk: Disk, kind: str, layout: str) -> None:
     host = host_on(disk, kind)
     trashed = host.deleted("pvc-1", layout)
+    for image in host.parent.glob("*.img"):
+        diskimage.detach(image)  # the fixture cannot find it once its disk is unmounted
     run("sync", "--file-system", str(host.parent))
     assert trashfiles.usage(trashed)[0] >= 10 * MIB
     original = host.parent / ("pvc-1.img" if layout == "block" else "pvc-1")
@@ -100,3 +116,14 @@ async def test_a_full_disk_keeps_cloned_trash_until_its_clone_is_deleted(disk: D
         shutil.rmtree(host.parent / "clone")
         leave_10_mib("second")
         await until(lambda: not host.names())
+
+
+@pytest.mark.parametrize("copy", ["pvc-1/copy", "pvc-2/rows"], ids=["in the volume", "in other trash"])
+async def test_blocks_that_only_the_trash_shares_are_freed(disk: Disk, copy: str) -> None:
+    host = host_on(disk, "xfs")
+    trashed = {"pvc-1": host.deleted("pvc-1", mebibytes=30), "pvc-2": host.deleted("pvc-2", mebibytes=0)}
+    run("cp", "--reflink=always", str(host.parent / "pvc-1/rows"), str(host.parent / copy))
+    run("fallocate", "--length", str(free(host.parent) - 10 * MIB), str(host.parent / "other"))
+    host.trashed |= trashed
+    async with host.running():
+        await until(lambda: free(host.parent) > 30 * MIB)
