@@ -5,16 +5,20 @@ that is edited to use another's port never receives that port's traffic.
 
 Such a Service keeps its other ports, and gets an `AllocationFailed` event. If it has no other port, it loses the
 address.
+
+One node announces all the addresses that dual-stack Services connect. So Services with externalTrafficPolicy Local must
+select the same pods even if only a chain of other Services connects their addresses.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import product
 
 from steersman.types import Service
 from steersman.types.core import PortStatus
 from steersman_common.network.holders import holders_first
-from steersman_common.network.ipfamilies import canonical
+from steersman_common.network.ipfamilies import canonical, family_of
 from steersman_common.network.nodebalancer import port_name, reserved_web_ports
 
 
@@ -23,12 +27,14 @@ class Allocations:
 
     def __init__(self, load_balancers: Iterable[Service], external: Iterable[Service] = ()) -> None:
         self.by_address: dict[str, dict[str, Service]] = {}
+        self._addresses: dict[str, set[str]] = {}  # by Service
         self._holders: dict[tuple[str, PortStatus], str] = {}
         seniority: dict[tuple[str, PortStatus, str], int | None] = {}
         # Without a list, a Service is served on all its ports, and nodes prefer the first Service by name.
         for service in sorted(load_balancers, key=lambda service: service.key):
             for entry in service.status.load_balancer.ingress:
                 self.by_address.setdefault(entry.ip, {})[service.key] = service
+                self._addresses.setdefault(service.key, set()).add(entry.ip)
                 listed = set(entry.ports)
                 for port in _ports(service):
                     seniority[entry.ip, port, service.key] = 0 if port in listed else None if listed else 1
@@ -41,6 +47,7 @@ class Allocations:
 
     def add(self, address: str, service: Service) -> None:
         self.by_address.setdefault(address, {})[service.key] = service
+        self._addresses.setdefault(service.key, set()).add(address)
         for port in _ports(service):
             self._holders.setdefault((address, port), service.key)
 
@@ -70,7 +77,38 @@ class Allocations:
                     f"{key} already uses {address}: with externalTrafficPolicy Local, Services can share an address "
                     "only if they select the same pods"
                 )
+        return self._indirect_conflict(address, service)
+
+    def _indirect_conflict(self, address: str, service: Service) -> str:
+        """Name two Local Services with different pods that one node would have to announce, or return ""."""
+        joined = self._connected_local_services([address], service)
+        if not joined:
+            return ""
+        # The address replaces any other of its family.
+        kept = [other for other in self._addresses.get(service.key, ()) if family_of(other) is not family_of(address)]
+        own = self._connected_local_services(kept, service)
+        if service.spec.external_traffic_policy == "Local":
+            own.append(service)
+        for first, second in product(own, joined):
+            if not _can_share(first, second):
+                return (
+                    f"with {address}, one node would announce both {first.key} and {second.key}, which have "
+                    "externalTrafficPolicy Local and select different pods: use another address"
+                )
         return ""
+
+    def _connected_local_services(self, addresses: Iterable[str], excluded: Service) -> list[Service]:
+        """Return the Local Services that are announced together with these addresses, if `excluded` did not exist."""
+        found = set(addresses)
+        unvisited = sorted(found)
+        services: dict[str, Service] = {}
+        while unvisited:
+            for key, service in self.by_address.get(unvisited.pop(), {}).items():
+                if key != excluded.key:
+                    services[key] = service
+                    unvisited += sorted(self._addresses[key] - found)
+                    found |= self._addresses[key]
+        return [service for service in services.values() if service.spec.external_traffic_policy == "Local"]
 
 
 def _ports(service: Service) -> list[PortStatus]:

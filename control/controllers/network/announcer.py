@@ -116,6 +116,7 @@ class Options:
 
 class _Group(NamedTuple):
     first_address: str
+    addresses: set[str]
     services: tuple[Service, ...]
 
 
@@ -150,14 +151,20 @@ class Announcer(Controller[str, View]):
         while unvisited:
             for service in self._services.by_index("announced", unvisited.pop()):
                 services[service.key] = service
-                unvisited += set(self._announced(service)) - found
-                found.update(unvisited)
-        return _Group(min(IPV4.select(found) or found), tuple(services.values()))
+                new_addresses = set(self._announced(service)) - found
+                unvisited += sorted(new_addresses)
+                found |= new_addresses
+        return _Group(min(IPV4.select(found) or found), found, tuple(services.values()))
 
     def _keys(self, services: Iterable[Service | None]) -> set[str]:
         """Return the first address of each group that has an address of these Services."""
         announced = {address for service in services if service is not None for address in self._announced(service)}
-        return {self._group(address).first_address for address in announced}
+        keys = set()
+        while announced:
+            group = self._group(announced.pop())
+            keys.add(group.first_address)
+            announced -= group.addresses  # visit a large group only once
+        return keys
 
     def watch(self, enqueue: Enqueue) -> None:
         def service_changed(old: Service | None, new: Service | None) -> None:
@@ -182,7 +189,7 @@ class Announcer(Controller[str, View]):
         self._nodes.subscribe(node_changed)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
-        first_address, services = self._group(key)
+        first_address, _, services = self._group(key)
         if not services or key != first_address:
             return None
         now, nodes = self._clock.monotonic(), self._nodes.list()

@@ -183,3 +183,41 @@ def test_dual_stack_services_share_an_ipv6_address(now: Any) -> None:
     intents = reconcile(View(services, parse_pool("192.0.2.1-192.0.2.2,2001:db8::1-2001:db8::1")), now).intents
     assigned = [[entry["ip"] for entry in patch.patch["status"]["loadBalancer"]["ingress"]] for patch in intents]
     assert assigned == [["192.0.2.1", "2001:db8::1"], ["192.0.2.2", "2001:db8::1"]]
+
+
+def dual_stack(name: str, port: int, app: str, policy: str, *ips: str, **spec: Any) -> Service:
+    return service(
+        name,
+        port,
+        ingress=[{"ip": ip} for ip in ips],
+        ipFamilies=["IPv4", "IPv6"],
+        clusterIPs=["10.96.0.9", "fd00::9"],
+        selector={"app": app},
+        externalTrafficPolicy=policy,
+        **spec,
+    )
+
+
+@pytest.mark.parametrize(("policy", "is_shared"), [("Local", False), ("Cluster", True)])
+def test_shared_addresses_do_not_connect_local_services_with_other_pods(now: Any, policy: str, is_shared: bool) -> None:
+    """One node would announce all four Services, and the pods of `shop` and `mail` may have no node in common."""
+    services = (
+        dual_stack("shop", 1, "shop", "Local", "192.0.2.1", "2001:db8::1"),
+        dual_stack("shop-admin", 2, "shop", "Cluster", "192.0.2.2", "2001:db8::1"),
+        dual_stack("mail-admin", 3, "mail", "Cluster", "192.0.2.2", "2001:db8::2"),
+        dual_stack("mail", 4, "mail", policy, "192.0.2.3"),
+    )
+    pool = parse_pool("192.0.2.1-192.0.2.3,2001:db8::1-2001:db8::2")
+    intents = reconcile(View(services, pool), now).intents
+    patches = {intent.name: intent.patch for intent in intents if isinstance(intent, Patch)}
+    assert (len(addresses(patched(services[3], **patches.get("mail", {})))) == 2) is is_shared
+
+
+def test_a_service_can_move_from_the_address_of_one_local_service_to_that_of_another(now: Any) -> None:
+    services = (
+        dual_stack("shop", 1, "shop", "Local", "192.0.2.1", "2001:db8::1"),
+        dual_stack("mail", 2, "mail", "Local", "192.0.2.2", "2001:db8::2"),
+        dual_stack("moved", 3, "mail", "Cluster", "192.0.2.1", "2001:db8::3", loadBalancerIP="192.0.2.2"),
+    )
+    written, _ = given(now, *services, pool=parse_pool("192.0.2.1-192.0.2.2,2001:db8::1-2001:db8::3"))
+    assert written == {"moved": "192.0.2.2"}
