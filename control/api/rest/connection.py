@@ -162,6 +162,7 @@ class Connection(asyncio.Protocol):
         if self._drained is not None and not self._drained.done():
             self._drained.set_result(None)
         self._drained = None
+        self._active_at = self._loop.time()
 
     def data_received(self, data: bytes) -> None:
         """Start handling a request, or buffer data that arrived while another one is being handled."""

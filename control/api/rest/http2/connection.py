@@ -69,6 +69,7 @@ class Http2Connection(asyncio.Protocol):
         self._budget = limits.ResetBudget(loop.time())
         self._authenticated = False  # whether any request has been authenticated
         self._uncounted_bytes = 0
+        self._sent_at_last_check = 0  # bytes of response bodies
         self._opening: handover.Opening | None = handover.Opening()  # until the first request
         self._unread = b""  # what did not fit into a time slice
         self._flush_is_due = False
@@ -272,8 +273,15 @@ class Http2Connection(asyncio.Protocol):
             self._close(ErrorCode.ENHANCE_YOUR_CALM, "too many cancelled or malformed requests")
 
     def reset_unread_responses(self, now: float) -> None:
-        """Free the complete responses that the client does not read. No handler is left to limit their time."""
+        """Free the complete responses that the client does not read. No handler is left to limit their time.
+
+        Since version 1.65, libnghttp2 sends one response after the other. A response that only waits for its turn stays.
+        """
+        is_reading = self.session.sent_body_bytes > self._sent_at_last_check
+        self._sent_at_last_check = self.session.sent_body_bytes
         for stream in list(self._streams.values()):
+            if is_reading and self.session.has_window(stream.id):
+                stream.mark_read()
             if stream.unread_s(now) >= self._idle_s:
                 del self._streams[stream.id]  # at once, because a blocked connection cannot send the reset
                 stream.closed()

@@ -56,6 +56,7 @@ _FUNCTIONS: Final[dict[str, tuple[Any, tuple[Any, ...]]]] = {
     "session_del": (None, (pointer,)),
     "session_get_last_proc_stream_id": (c_int32, (pointer,)),
     "session_get_outbound_queue_size": (c_size_t, (pointer,)),
+    "session_get_stream_remote_window_size": (c_int32, (pointer, c_int32)),
     "session_mem_recv": (c_ssize_t, (pointer, c_char_p, c_size_t)),
     "session_mem_send": (c_ssize_t, (pointer, pointer)),
     "session_resume_data": (c_int, (pointer, c_int32)),

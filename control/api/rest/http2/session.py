@@ -106,6 +106,7 @@ class Session:
         self._fields: list[Field] = []  # of the header block that is being read
         self._size = 0
         self._too_large = False
+        self.sent_body_bytes = 0
         self._session = ctypes.c_void_p()
         self._output = ctypes.c_void_p()
         self._output_address = ctypes.addressof(self._output)
@@ -149,6 +150,10 @@ class Session:
     def is_finished(self) -> bool:
         """Whether a GOAWAY has been sent or received, and no stream remains to be served."""
         return not self._library.nghttp2_session_want_read(self._session)
+
+    def has_window(self, stream_id: int) -> bool:
+        """Return whether the client has room for more of a stream's response."""
+        return bool(self._library.nghttp2_session_get_stream_remote_window_size(self._session, stream_id) > 0)
 
     def respond(self, stream_id: int, fields: Sequence[Field], *, has_body: bool) -> None:
         """Queue a response's headers. The library copies them, and converts their names to lower case."""
@@ -249,6 +254,7 @@ def _read_data(
     elif not data:
         return _DEFERRED
     ctypes.memmove(buffer, data, len(data))
+    session.sent_body_bytes += len(data)
     return len(data)
 
 

@@ -127,6 +127,10 @@ class Stream:
             self._unread_since = now
         return now - self._unread_since
 
+    def mark_read(self) -> None:
+        """Restart the time that `unread_s` measures."""
+        self._unread_since = None
+
     def closed(self) -> None:
         """Stop the handler, and free the buffers."""
         self.is_open = False
@@ -247,7 +251,7 @@ class Stream:
             limit -= len(part)
         data = b"".join(parts)
         self._unsent_bytes -= len(data)
-        self._unread_since = None
+        self.mark_read()
         if self._drained is not None and self._unsent_bytes <= SEND_BUFFER_BYTES:
             if not self._drained.done():
                 self._drained.set_result(None)

@@ -279,3 +279,17 @@ async def test_a_client_that_does_not_read_its_response_is_disconnected() -> Non
     served.connection.pause_writing()
     served.connection.data_received(GET)
     await until(lambda: served.wire.closed)
+
+
+async def test_a_slow_client_has_a_whole_idle_period_for_the_end_of_its_response(monkeypatch) -> None:
+    served = Served(idle_s=60.0)
+    served.connection.pause_writing()
+    loop = asyncio.get_running_loop()
+    start = loop.time()
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "time", lambda: start + 59)
+        served.connection.resume_writing()
+        patch.setattr(loop, "time", lambda: start + 61)
+        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # the timer has run
+    assert not served.wire.closed

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 from h2.errors import ErrorCodes
+from h2.settings import SettingCodes
 from multidict import CIMultiDict
 
 from control.api.rest.http2 import connection, limits, starter, stream
@@ -22,7 +23,7 @@ from control.api.rest.responses import Response
 from control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from steersman.clock import SystemEntropy
 from steersman.v1.streams_pb2 import StreamFrame
-from tests.support.http2 import Http2Client, connected
+from tests.support.http2 import WIDE_WINDOW, Http2Client, connected
 from tests.support.patience import until
 
 AUTHENTICATED = [("authorization", "yes")]
@@ -352,6 +353,28 @@ async def test_a_complete_response_that_is_read_slowly_is_not_reset():
             await client.until(lambda received=received: len(slow.body) > received)
         await client.ping()
         assert not slow.is_over
+
+
+async def test_a_complete_response_that_waits_for_a_slow_download_is_not_reset():
+    """Since version 1.65, libnghttp2 sends one response after the other. Earlier versions let them take turns."""
+    async with served() as (server, client):
+        await client.ask("GET", "/plain")
+        (accepted,) = server.connections
+        client.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: WIDE_WINDOW})
+        accepted.pause_writing()
+        download = client.start("GET", "/large", AUTHENTICATED)
+        waiting = client.start("GET", "/large", AUTHENTICATED)
+        client.flush()
+        await until(lambda: server.started == 3 and not server.running)
+        for now in (0, 400, 800, 1200):
+            accepted.reset_unread_responses(now)
+            received = len(download.body) + len(waiting.body)
+            accepted.resume_writing()
+            asyncio.get_running_loop().call_soon(accepted.pause_writing)  # after one write
+            await client.until(lambda received=received: len(download.body) + len(waiting.body) > received)
+        accepted.resume_writing()
+        await client.until(lambda: download.is_over and waiting.is_over)
+        assert (download.reset, waiting.reset) == (None, None)
 
 
 async def test_an_unread_response_does_not_keep_a_blocked_connection_open():
