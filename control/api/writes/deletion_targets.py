@@ -16,7 +16,7 @@ from steersman.v1 import objects_pb2 as pb
 def resource_to_delete(context: ApiContext, sent: pb.Type, field: str = "type") -> Resource:
     """Return the resource that a Type names. Raises ApiError if its kind and its resource name different ones."""
     resource = context.resource(sent)
-    if sent.kind and sent.resource:
+    if sent.kind and sent.resource not in ("", sent.kind):  # the SDK sends "group/v1/Kind" in both fields
         by_kind = _find(context, pb.Type(api_version=sent.api_version, kind=sent.kind))
         by_name = _find(context, pb.Type(api_version=sent.api_version, resource=sent.resource))
         if by_kind is not None and by_name is not None and by_kind.kind != by_name.kind:
