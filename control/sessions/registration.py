@@ -80,6 +80,7 @@ async def ensure_node(
     # The cache is enough to see that nothing has changed, which is true for most reconnecting nodes. If the cache is
     # stale, a write fails or the first heartbeat triggers another Hello.
     current = nodes.get("", name)
+    has_tried_ttl = False
     for _ in range(ENSURE_ATTEMPTS):
         current = current or await or_none(client.get(NodeDocument, name))
         try:
@@ -102,7 +103,8 @@ async def ensure_node(
                 await client.patch(Node, name, {"metadata": {"uid": current.uid, "labels": labels}})
                 current = None
                 continue
-            if CACHE_TTL not in current.metadata.annotations:
+            if CACHE_TTL not in current.metadata.annotations and not has_tried_ttl:
+                has_tried_ttl = True  # only once, because a mutating webhook may remove the annotation
                 try:
                     await client.patch(Node, name, {"metadata": {"uid": current.uid, "annotations": {CACHE_TTL: "0"}}})
                 except ApiError as error:  # the node must be able to connect while the store is full

@@ -20,3 +20,12 @@ async def test_a_node_gets_the_ttl_annotation(exists: bool) -> None:
         await ensure_node(plane.client, plane.feeds.nodes, "a", HELLO, dual_stack=False)
         node = await plane.client.get(Node, "a")
     assert node.metadata.annotations["node.alpha.kubernetes.io/ttl"] == "0"
+
+
+async def test_a_node_connects_although_admission_removes_the_ttl_annotation(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with running_plane() as plane:
+        await plane.create("Node", "a")
+        patch = plane.client.patch
+        monkeypatch.setattr(plane.client, "patch", lambda kind, name, _changes: patch(kind, name, {}))
+        _, revision = await ensure_node(plane.client, plane.feeds.nodes, "a", HELLO, dual_stack=False)
+        assert revision == (await plane.client.get(Node, "a")).metadata.revision
