@@ -21,6 +21,7 @@ from pkgutil import resolve_name
 from typing import Any, Final
 
 HOME: Final = Path(__file__).resolve().parent  # contains the servers' packages and `examples`
+TIME_ZONES: Final = HOME / "tzdata.zip"  # the light installation has this instead of the package tzdata
 
 ENTRIES: Final = {
     "steer_control": "control.main:main",
@@ -66,6 +67,8 @@ ENTRIES: Final = {
 
 if sys.path[0] != str(HOME):
     sys.path.insert(0, str(HOME))
+if TIME_ZONES.exists():
+    sys.path.append(str(TIME_ZONES))
 
 
 def __getattr__(name: str) -> Any:  # imports each entry on first use

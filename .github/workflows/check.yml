@@ -53,7 +53,7 @@ jobs:
           steer test-cluster -- steer get nodes
       - name: Run the SDK's unit tests, except those that need a Linux node
         run: |
-          python -m pip install hypothesis pytest pytest-asyncio pytest-timeout pytest-xdist
+          python -m pip install googleapis-common-protos hypothesis pytest pytest-asyncio pytest-timeout pytest-xdist
           python -m pytest tests/unit/steersman --ignore-glob "*/test_logs.py" --ignore-glob "*/test_wallclock.py"
 
   check:

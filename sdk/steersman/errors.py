@@ -8,18 +8,20 @@ for invalid objects one cause per field. In gRPC it travels as a `steersman.v1.S
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 import grpc
 import grpc.aio
-from google.protobuf import any_pb2
-from google.rpc import status_pb2
+from google.protobuf import any_pb2, wrappers_pb2
+from google.protobuf.message import DecodeError
 
 from steersman import _skew
 from steersman.v1 import objects_pb2 as pb
 
 DETAILS_KEY = "grpc-status-details-bin"  # gRPC's standard trailer for a google.rpc.Status
+_STATUS_TYPE_URL = f"type.googleapis.com/{pb.Status.DESCRIPTOR.full_name}"
 _UNKNOWN_METHOD = "Method not found!"  # from gRPC itself; a proxy's HTTP 404 has the same code
 
 # reason -> (HTTP code, gRPC code). A reason that is not listed goes by its HTTP code.
@@ -172,21 +174,24 @@ class ApiError(Exception):
 
     def trailer(self) -> bytes:
         """The value of the `grpc-status-details-bin` trailer."""
-        packed = any_pb2.Any()
-        packed.Pack(self.to_proto())
-        rich = status_pb2.Status(code=self.grpc_code.value[0], message=self.message, details=[packed])
-        return bytes(rich.SerializeToString())
+        # Google's package for this message takes 2 MB. Concatenated messages merge, so each part writes one field.
+        detail = pb.ErrorTrailer.Detail(type_url=_STATUS_TYPE_URL, status=self.to_proto())
+        parts = (
+            wrappers_pb2.Int32Value(value=self.grpc_code.value[0]),  # field 1: code
+            any_pb2.Any(value=self.message.encode()),  # field 2: message
+            pb.ErrorTrailer(details=[detail]),  # field 3: details
+        )
+        return b"".join(part.SerializeToString() for part in parts)
 
     @classmethod
     def from_rpc(cls, error: grpc.aio.AioRpcError | grpc.RpcError) -> ApiError:
         """The error of a failed call, even if the response has no Status (the call never reached the server)."""
         for key, value in error.trailing_metadata() or ():
             if key == DETAILS_KEY:
-                rich = status_pb2.Status.FromString(value)
-                for detail in rich.details:
-                    status = pb.Status()
-                    if detail.Unpack(status):
-                        return cls.from_proto(status)
+                with suppress(DecodeError):  # a proxy's details have other types
+                    for detail in pb.ErrorTrailer.FromString(value).details:
+                        if detail.type_url == _STATUS_TYPE_URL:
+                            return cls.from_proto(detail.status)
         code = error.code()
         reason = _REASON_OF_GRPC.get(code, "InternalError")
         if code is grpc.StatusCode.UNIMPLEMENTED and error.details() == _UNKNOWN_METHOD:

@@ -3,18 +3,42 @@
 import re
 import subprocess
 import sys
+import tomllib
+from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 
 from tests.check.parts import ROOT
 from tests.installation.trial import run
+from tests.support.envtest import ControlPlane, create
+from tests.support.patience import wait_until
 
 pytestmark = [pytest.mark.suite("install"), pytest.mark.timeout(1200)]
 
 MAX_MB = 200
 UV = Path(sys.executable).with_name("uv")
 NEIGHBOURS = ("dagster", "kfp")
+WIDGETS = {
+    "group": "example.com",
+    "scope": "Cluster",
+    "names": {"plural": "widgets", "kind": "Widget"},
+    "versions": [
+        {
+            "name": "v1",
+            "served": True,
+            "storage": True,
+            "schema": {
+                "openAPIV3Schema": {
+                    "type": "object",
+                    "properties": {"size": {"type": "integer"}},
+                    "x-kubernetes-validations": [{"rule": "self.size < 10", "message": "too large"}],
+                }
+            },
+        }
+    ],
+}
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +52,6 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return environment
 
 
-@pytest.mark.xfail(strict=True, reason="216 MB under Python 3.11, of which the empty environment has 25")
 def test_the_environment_is_small(environment: Path) -> None:
     assert int(run("du", "-sm", environment).split()[0]) <= MAX_MB
 
@@ -37,6 +60,40 @@ def test_the_command_starts_a_cluster(environment: Path) -> None:
     steer = environment / "bin/steer"
 
     assert "node-1" in run(steer, "test-cluster", "--", steer, "get", "nodes")
+
+
+@pytest.fixture(scope="module")
+def envtest(environment: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
+    """The API server of `steer envtest`, on a host without time zones."""
+    directory = tmp_path_factory.mktemp("envtest")
+    run(environment / "bin/steer", "envtest", directory / "assets")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONTZPATH", "")
+        with ControlPlane(directory / "assets", directory).running() as client:
+            yield client
+
+
+def test_custom_resources_are_validated(envtest: httpx.Client) -> None:
+    path = "/apis/example.com/v1/widgets"
+    kind = {"apiVersion": "example.com/v1", "kind": "Widget"}
+    create(envtest, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "widgets.example.com", spec=WIDGETS)
+    wait_until(lambda: envtest.get(path).is_success)
+    create(envtest, path, "valid", size=1, **kind)
+
+    for size, problem in ((10, "too large"), ("one", "must be of type integer")):
+        response = envtest.post(path, json={"metadata": {"name": "invalid"}, "size": size, **kind})
+        assert (response.status_code, problem in response.text) == (422, True), response.text
+
+
+@pytest.mark.parametrize(("zone", "status"), [("US/Eastern", 201), ("UTC", 201), ("US", 422), ("US/Nowhere", 422)])
+def test_time_zones_do_not_depend_on_the_host(envtest: httpx.Client, zone: str, status: int) -> None:
+    pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "busybox"}]}
+    spec = {"schedule": "@daily", "timeZone": zone, "jobTemplate": {"spec": {"template": {"spec": pod}}}}
+    cron_job = {"metadata": {"generateName": "daily-"}, "spec": spec}
+
+    response = envtest.post("/apis/batch/v1/namespaces/default/cronjobs", json=cron_job)
+
+    assert response.status_code == status, response.text
 
 
 def test_every_command_can_be_loaded(environment: Path) -> None:
@@ -73,6 +130,16 @@ def test_the_readmes_example_needs_only_what_its_command_installs(environment: P
 
     variables = {"PATH": str(python.parent), "PYTHONPATH": str(target)}
     assert "1 passed" in run(python, "-m", "pytest", "test_nginx.py", cwd=tmp_path, **variables)
+
+
+def test_only_google_re2_lacks_a_wheel_for_alpine(tmp_path: Path) -> None:
+    """The installation guide says so."""
+    dependencies = tomllib.loads((ROOT / "light/pyproject.toml").read_text())["project"]["dependencies"]
+    others = tmp_path / "requirements.in"
+    others.write_text("\n".join(name for name in dependencies if not name.startswith("google-re2")))
+    platform = ("--python-version=3.12", "--python-platform=x86_64-unknown-linux-musl")
+
+    assert "grpcio==" in run(UV, "pip", "compile", "--only-binary=:all:", *platform, others)
 
 
 @pytest.mark.parametrize("project", [".", "light", "sdk"])

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.patience import PATIENCE_S
 
 ECHOES = """
@@ -39,6 +41,7 @@ asyncio.Runner(loop_factory=EventLoop).run(main())
 """
 
 
-def test_many_operations_complete_in_one_turn_of_the_loop() -> None:
+@pytest.mark.parametrize("prelude", ["", "import sys; sys.modules['uvloop'] = None"], ids=["uvloop", "asyncio"])
+def test_many_operations_complete_in_one_turn_of_the_loop(prelude: str) -> None:
     operations = 100 * 10 * 4
-    assert int(subprocess.check_output([sys.executable, "-c", ECHOES], timeout=PATIENCE_S)) < operations / 2
+    assert int(subprocess.check_output([sys.executable, "-c", prelude + ECHOES], timeout=PATIENCE_S)) < operations / 2

@@ -110,7 +110,7 @@ def test_the_light_wheel_has_the_same_files_of_its_packages(wheels: dict[str, Zi
     )
     left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in whole ^ light}
 
-    assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth"}
+    assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth", "tzdata.zip"}
 
 
 def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:

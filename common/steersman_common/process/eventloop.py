@@ -17,13 +17,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-import uvloop
+try:
+    from uvloop import Loop
+except ModuleNotFoundError:  # the light installation saves its 14 MB
+    from asyncio import SelectorEventLoop as Loop  # type: ignore[assignment]
 
 GRPC_READER: Final = "PollerCompletionQueue._handle_events"
 
 
-class EventLoop(uvloop.Loop):
-    """A uvloop event loop that wraps gRPC's socket reader. Use it as the `loop_factory` of `asyncio.Runner`."""
+class EventLoop(Loop):
+    """An event loop that wraps gRPC's socket reader. Use it as the `loop_factory` of `asyncio.Runner`."""
 
     def add_reader(self, fd: Any, callback: Callable[..., Any], *args: Any) -> None:  # type: ignore[override]
         function = getattr(callback, "func", callback)

@@ -27,7 +27,25 @@ def test_an_error_survives_the_wire_whole() -> None:
     received = ApiError.from_rpc(call)
     assert received.to_document() == sent.to_document()
     assert received.message == 'Pod "web" is invalid: spec.containers: Required value'
-    assert status_pb2.Status.FromString(sent.trailer()).code == grpc.StatusCode.INVALID_ARGUMENT.value[0]
+
+
+def test_the_trailer_is_googles_status() -> None:
+    error = errors.not_found("pods", "wéb")
+    expected = status_pb2.Status(code=grpc.StatusCode.NOT_FOUND.value[0], message=error.message)
+    expected.details.add().Pack(error.to_proto())
+
+    assert error.trailer() == expected.SerializeToString()
+
+
+def test_details_of_another_type_are_ignored() -> None:
+    for value in (b"", b"\xff"):
+        status = status_pb2.Status()
+        status.details.add(type_url="type.googleapis.com/proxy.Detail", value=value)
+        call = FailedCall(
+            grpc.StatusCode.UNAVAILABLE, "no upstream", ((errors.DETAILS_KEY, status.SerializeToString()),)
+        )
+
+        assert ApiError.from_rpc(call).message == "no upstream"
 
 
 def test_a_call_that_never_arrived_is_unavailable_and_may_be_retried() -> None:
