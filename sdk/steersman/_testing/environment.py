@@ -4,7 +4,9 @@ Many clients prefer their own variables to KUBECONFIG. Each inherited one gets t
 empty value, which these clients treat as unset. Removing it would not be enough: `{**os.environ, **cluster.env}` and
 `os.environ.update(cluster.env)` would keep the old value.
 
-Pulumi, Flux, kopf, kr8s and lightkube select a cluster only by KUBECONFIG and by a pod's variables.
+Pulumi, Flux, kopf, kr8s and lightkube have no variables of their own. In a pod, two of them prefer its token file to
+KUBECONFIG, which no variable can change. lightkube then fails for lack of a host, and kopf's built-in login reaches the
+pod's cluster.
 """
 
 from __future__ import annotations
