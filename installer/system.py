@@ -19,10 +19,10 @@ from typing import Final
 
 from installer import services
 from installer.host import FILES, Host, InstallError, run
+from steersman._cabundles import SYSTEM_BUNDLES
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
 from steersman_common.transport import http2library
-from steersman_common.transport.tls import SYSTEM_BUNDLES
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
 SYSCTLS: Final[Mapping[str, object]] = {

@@ -104,7 +104,7 @@ def server_chain(host: str, port: int) -> list[bytes]:
     """Return the DER certificates that a TLS server presents, without verifying them."""
     import socket  # noqa: PLC0415 - needed once in a node's life
 
-    context = _trust.context(None)
+    context = _trust.unverified_context()
     context.set_alpn_protocols(["h2"])
     with (
         socket.create_connection((host, port), timeout=CONNECT_TIMEOUT_S) as raw,

@@ -25,9 +25,9 @@ from cryptography.x509.oid import NameOID
 
 from node.envoy.api import core_pb2, tls_pb2
 from node.envoy.clusters import expected_names
+from steersman._cabundles import SYSTEM_BUNDLES
 from steersman.types import ConfigMap, Secret
 from steersman.types.proxy import BackendTLS, ClientValidation
-from steersman_common.transport.tls import SYSTEM_BUNDLES
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
 MIN_RSA_BITS: Final = 2048

@@ -12,8 +12,10 @@ from steersman.config import ClusterConfig
 def tls_context(cluster: ClusterConfig) -> ssl.SSLContext:
     """Return settings that verify the server as the configuration says, with its client certificate. Raises OSError."""
     login = cluster.login
-    is_verified = login is None or login.trust is not Trust.NOTHING
-    tls = _trust.context(cluster.ca if is_verified else None, login.server_name if login else "")
+    if login is not None and login.trust is Trust.NOTHING:
+        tls = _trust.unverified_context(login.server_name)
+    else:
+        tls = _trust.context(cluster.ca, login.server_name if login else "")
     if cluster.certificate is not None:
         tls.load_cert_chain(cluster.certificate, cluster.key, password="")  # never prompt
     return tls

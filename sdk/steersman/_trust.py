@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import os
 import re
 import socket
@@ -12,16 +11,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from steersman import _validity
+from steersman import _der
+from steersman._cabundles import SYSTEM_BUNDLES
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
-# Python's own default may be a path on the machine that built it.
-SYSTEM_BUNDLES: Final = (
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-)
 SYSTEM_DIRECTORIES: Final = ("/etc/ssl/certs", "/etc/pki/tls/certs")
 _CERTIFICATE: Final = re.compile(f"{ssl.PEM_HEADER}[^-]*{ssl.PEM_FOOTER}")
 
@@ -46,16 +39,21 @@ class Context(ssl.SSLContext):
         return options | {"server_hostname": self.server_name} if self.server_name else options
 
 
-def context(ca: Path | None, server_name: str = "") -> Context:
-    """Return a client's TLS settings. Without `ca`, the server is not verified. Raises OSError."""
+def context(ca: Path, server_name: str = "") -> Context:
+    """Return a client's TLS settings that verify the server with the certificates in `ca`. Raises OSError."""
     tls = Context(ssl.PROTOCOL_TLS_CLIENT)
     tls.server_name = server_name
-    if ca is None:
-        tls.check_hostname = False
-        tls.verify_mode = ssl.CERT_NONE
-    else:
-        tls.load_verify_locations(ca)
-        tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # like Go and gRPC, accept an intermediate CA as the anchor
+    tls.load_verify_locations(ca)
+    tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # like Go and gRPC, accept an intermediate CA as the anchor
+    return tls
+
+
+def unverified_context(server_name: str = "") -> Context:
+    """Return a client's TLS settings that accept any server."""
+    tls = Context(ssl.PROTOCOL_TLS_CLIENT)
+    tls.server_name = server_name
+    tls.check_hostname = False
+    tls.verify_mode = ssl.CERT_NONE
     return tls
 
 
@@ -85,16 +83,12 @@ def presented(host: str, port: int, server_name: str) -> Presented:
     wanted = server_name or host
     with (
         socket.create_connection((host, port), HANDSHAKE_TIMEOUT_S) as connection,
-        context(None).wrap_socket(connection, server_hostname=wanted) as tls,
+        unverified_context().wrap_socket(connection, server_hostname=wanted) as tls,
     ):
         chain = unverified_chain(tls)
-    names = [_name(tag, value) for tag, value in _validity.alternative_names(chain[0])]
+    names = _der.alternative_names(chain[0])
     name = wanted if wanted in names or not names else names[0].replace("*", "any")
     return Presented("".join(map(ssl.DER_cert_to_PEM_cert, chain)).encode(), name)
-
-
-def _name(tag: int, value: bytes) -> str:
-    return str(ipaddress.ip_address(value)) if tag == _validity.IP_ADDRESS_TAG else value.decode("ascii")
 
 
 def unverified_chain(tls: ssl.SSLSocket) -> list[bytes]:

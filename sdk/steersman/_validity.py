@@ -10,13 +10,10 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from steersman._contexts import is_embedded
+from steersman._der import elements
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 
-_EXTENSIONS_TAG: Final = 0xA3
-_DNS_TAG: Final = 0x82
-IP_ADDRESS_TAG: Final = 0x87
-_ALTERNATIVE_NAMES_OID: Final = bytes((0x55, 0x1D, 0x11))  # 2.5.29.17
 _VERSION_TAG: Final = 0xA0
 _UTC_TIME_TAG: Final = 0x17
 
@@ -74,42 +71,12 @@ def validity_of_pem(text: str) -> Validity:
 def validity_of(der: bytes) -> Validity:
     """The validity of an X.509 certificate (RFC 5280, section 4.1). Raises ValueError."""
     try:
-        certificate = _elements(der)[0][1]
-        fields = [content for tag, content in _elements(_elements(certificate)[0][1]) if tag != _VERSION_TAG]
-        not_before, not_after = _elements(fields[3])  # after serial number, signature algorithm and issuer
+        certificate = elements(der)[0][1]
+        fields = [content for tag, content in elements(elements(certificate)[0][1]) if tag != _VERSION_TAG]
+        not_before, not_after = elements(fields[3])  # after serial number, signature algorithm and issuer
         return Validity(_time(*not_before), _time(*not_after))
     except (IndexError, ValueError):
         raise ValueError("the certificate is corrupt") from None
-
-
-def alternative_names(der: bytes) -> list[tuple[int, bytes]]:
-    """The tag and the value of each DNS name and IP address that a certificate is valid for. Raises ValueError."""
-    try:
-        fields = dict(_elements(_elements(_elements(der)[0][1])[0][1]))
-        if _EXTENSIONS_TAG not in fields:
-            return []
-        for _, extension in _elements(_elements(fields[_EXTENSIONS_TAG])[0][1]):
-            (_, identifier), *_, (_, value) = _elements(extension)
-            if identifier == _ALTERNATIVE_NAMES_OID:
-                return [name for name in _elements(_elements(value)[0][1]) if name[0] in (_DNS_TAG, IP_ADDRESS_TAG)]
-    except (IndexError, ValueError):
-        raise ValueError("the certificate is corrupt") from None
-    return []
-
-
-def _elements(der: bytes) -> list[tuple[int, bytes]]:
-    """The tag and the content of each DER element."""
-    elements = []
-    while der:
-        tag, length, start = der[0], der[1], 2
-        if length & 0x80:
-            start += length & 0x7F
-            length = int.from_bytes(der[2:start])
-        if start + length > len(der):
-            raise ValueError("truncated")
-        elements.append((tag, der[start : start + length]))
-        der = der[start + length :]
-    return elements
 
 
 def _time(tag: int, content: bytes) -> dt.datetime:

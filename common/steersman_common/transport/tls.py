@@ -6,15 +6,8 @@ import os
 import ssl
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
-# Pythons from conda, uv and python.org do not look where the system keeps its CA certificates.
-SYSTEM_BUNDLES: Final = (
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora 44 has none of the others
-    "/etc/ssl/cert.pem",
-)
+from steersman._cabundles import SYSTEM_BUNDLES
 
 
 def client_context(ca_pem: str | None = None) -> ssl.SSLContext:
