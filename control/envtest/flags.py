@@ -154,7 +154,7 @@ def _apiserver(arguments: Arguments, cert_dir: Path, ignored: list[str], *, has_
         serving=serving,
         client_ca=client_ca,
         proxy_client=_key_pair(arguments, "proxy-client-cert-file", "proxy-client-key-file"),
-        authentication_info=_authentication_info(arguments, client_ca),
+        authentication_info=_authentication_info(arguments, client_ca, ignored),
         authorization_modes=frozenset(modes),
         disabled_admission=disabled if has_controllers else disabled | {admission.OWN_RULES},
         enforce_owner_permissions=OWNER_PERMISSIONS not in off,
@@ -229,13 +229,14 @@ def _port_range(text: str) -> tuple[int, int]:
     return int(first), int(last)
 
 
-def _authentication_info(arguments: Arguments, client_ca: Path | None) -> dict[str, str]:
+def _authentication_info(arguments: Arguments, client_ca: Path | None, ignored: list[str]) -> dict[str, str]:
     """Return what aggregated API servers read to authenticate their clients."""
     info = {}
     if client_ca is not None:
         info["client-ca-file"] = _read("client-ca-file", client_ca)
     if proxy_ca := _path(arguments, "requestheader-client-ca-file"):
         info["requestheader-client-ca-file"] = _read("requestheader-client-ca-file", proxy_ca)
+        ignored.append("--requestheader-client-ca-file (except on aggregated API servers)")
         for flag in HEADER_FLAGS:
             info[flag] = json.dumps(arguments.items(flag), separators=(",", ":"))
     return info
@@ -255,8 +256,19 @@ def _oidc(arguments: Arguments) -> OidcConfig | None:
         groups_prefix=arguments.text("oidc-groups-prefix"),
         ca_pem=_read("oidc-ca-file", ca_file) if ca_file else "",
         signing_algorithms=tuple(arguments.items("oidc-signing-algs") or ["RS256"]),
-        required_claims=dict(_switches(arguments, "oidc-required-claim")),
+        required_claims=_required_claims(arguments),
     )
+
+
+def _required_claims(arguments: Arguments) -> dict[str, str]:
+    """Each occurrence of the flag has one claim, whose value may be empty or contain commas."""
+    claims = {}
+    for text in arguments.repeated("oidc-required-claim"):
+        name, has_value, value = text.partition("=")
+        if not has_value:
+            raise UsageError(f"--oidc-required-claim={text} is not CLAIM=VALUE")
+        claims[name.strip()] = value.strip()
+    return claims
 
 
 def _host(arguments: Arguments, flag: str, default: str) -> str:

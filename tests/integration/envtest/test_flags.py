@@ -125,6 +125,7 @@ def test_owner_references_need_permissions(plane, admin):
 @pytest.mark.slow
 def test_without_a_mode_every_user_is_allowed_in_an_ipv6_cluster(assets, tmp_path):
     plane = ControlPlane(assets, tmp_path, {"authorization-mode": None, "service-cluster-ip-range": "fd00:1::/112"})
-    with plane.running(), plane.client("alice") as alice:
+    with plane.running(), plane.client("alice") as alice, plane.client() as anonymous:
+        assert anonymous.get(f"{CORE}/secrets").status_code == 401
         service = create(alice, f"{CORE}/services", "web", spec={"ports": [{"port": 80}]})
     assert service["spec"]["ipFamilies"] == ["IPv6"]

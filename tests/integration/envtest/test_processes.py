@@ -1,6 +1,7 @@
 """The life of the stand-ins: restarts, failures, killed tests, and the variable that starts the controllers."""
 
 import json
+import shlex
 import socket
 import subprocess
 import sys
@@ -62,6 +63,14 @@ def test_failure_reaches_the_tests_output(assets, tmp_path, test_process):
         pid = start_in(test_process, plane.apiserver)
         wait_until(lambda: has_ended(pid))
     assert "kube-apiserver cannot start: --token-auth-file=/missing: No such file" in test_process.communicate()[1]
+
+
+def test_notice_reaches_the_output_of_go_which_hides_that_of_a_passing_test(assets, tmp_path):
+    (tmp_path / "go").symlink_to("/bin/sh")
+    test = shlex.join(["sh", "-c", '"$0" unexpected 2>/dev/null; true', str(assets / "etcd")])
+    command = [tmp_path / "go", "-c", f"({test} 2>/dev/null); true"]
+    result = subprocess.run(command, capture_output=True, text=True, check=True, start_new_session=True)
+    assert "steer envtest: etcd cannot start" in result.stderr
 
 
 def test_port_in_use_fails_at_once(assets, tmp_path):

@@ -92,6 +92,7 @@ def envtest(session: Session, /, directory: Path | None) -> None:
     click.echo("export ENVTEST_USE_ENV=true")  # setup-envtest then prints this directory, and downloads nothing
     for name in OVERRIDING_VARIABLES:
         if name in os.environ:
+            click.echo(f"Unsetting {name}, which can make envtest use other servers.", err=True)
             click.echo(f"unset {name}")
 
 

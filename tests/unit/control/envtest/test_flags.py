@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from control import main
 from control.envtest import gates
 from control.envtest.arguments import Arguments, UsageError
 from control.envtest.flags import translate
@@ -57,6 +58,26 @@ def test_satisfied_flag_is_not_named(flag):
     assert configure(flag).apiserver.notices == ()
 
 
+def test_front_proxy_authentication_is_named():
+    (notice,) = configure("--requestheader-client-ca-file=/dev/null").apiserver.notices
+    assert "--requestheader-client-ca-file" in notice
+
+
+@pytest.mark.parametrize("flags", [(), ("--bind-address=",), ("--advertise-address=198.51.100.7",)])
+def test_listens_only_on_loopback_unless_asked(flags):
+    config = configure(*flags)
+    addresses = (config.rest_listen, config.grpc_listen, config.bootstrap_listen, config.raft_listen)
+    assert {address.rpartition(":")[0] for address in addresses} == {"127.0.0.1"}
+
+
+def test_only_envtest_changes_the_api_servers_settings():
+    """They can turn off authorization, admission and fsync, so no flag or file of a real member may reach them."""
+    setting = re.compile(r"""\bapiserver=|ApiServerConfig\([^)]""")
+    sources = [path for path in (ROOT / "control").rglob("*.py") if setting.search(path.read_text())]
+    assert sources == [ROOT / "control/envtest/flags.py"]
+    assert "apiserver" not in [option.name for option in main.run.params]  # options are passed to MemberConfig by name
+
+
 def test_controllers_keep_their_apis():
     config = configure("--runtime-config=batch/v1=false", has_controllers=True).apiserver
     assert not config.disabled_apis
@@ -75,6 +96,7 @@ def test_older_admission_flag_lists_all_plugins():
         "--bind-address=somewhere",
         "--client-ca-file=/missing",
         "--enable-admission-plugins=Priority --disable-admission-plugins=Priority",
+        "--oidc-required-claim=team --oidc-issuer-url=https://127.0.0.1 --oidc-client-id=tests",
         "--secure-port=many",
         "--service-cluster-ip-range=10.0.0.0/24,10.1.0.0/24",
         "--service-cluster-ip-range=10.0.0.0/30",

@@ -26,6 +26,11 @@ def test_eval_selects_the_scripts_and_no_other_cluster(tmp_path, monkeypatch):
     assert run("sh", "-c", envtest().stdout + check).stdout.split() == ["etcd", "kube-apiserver", "kubectl", "true/"]
 
 
+def test_says_which_variables_it_unsets(tmp_path, monkeypatch):
+    monkeypatch.setenv("USE_EXISTING_CLUSTER", "true")
+    assert "USE_EXISTING_CLUSTER" in envtest(tmp_path).stderr
+
+
 @pytest.mark.parametrize("kind", ["program", "link", "broken link"])
 def test_refuses_a_directory_with_other_programs(tmp_path, kind):
     if kind == "program":
