@@ -11,6 +11,15 @@ from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
+def is_needed(file: Path) -> bool:
+    """Whether a test cluster can use this file of the control plane."""
+    if file.parent.name == "etcd":  # of that store, only the parser of its address is loaded
+        return file.name in ("__init__.py", "address.py")
+    if file.name == "xterm.js":  # the dashboard's terminal: simulated pods have no shell
+        return False
+    return file.is_file() and file.suffix not in (".pyc", ".pyi")
+
+
 def pack_time_zones(target: Path) -> None:
     """Write the package tzdata as an importable archive. Its 600 small files would take six times the disk space."""
     package = Path(str(importlib.resources.files("tzdata")))
@@ -35,6 +44,8 @@ class LightBuildHook(BuildHookInterface[Any]):
         sdk["generate_sdk"](root, root / "sdk")
         sdk["generate_control"](root)
         build_data["force_include"] |= sdk["moved_module_stubs"](root / "sdk")
+        for file in filter(is_needed, sorted((root / "control").rglob("*"))):
+            build_data["force_include"][str(file)] = f"steersman_servers/{file.relative_to(root).as_posix()}"
         time_zones = root / "light" / "build" / "tzdata.zip"
         pack_time_zones(time_zones)
         build_data["force_include"][str(time_zones)] = "steersman_servers/tzdata.zip"

@@ -6,6 +6,7 @@ for a package of ours.
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -108,7 +109,9 @@ def test_the_light_wheel_has_the_same_files_of_its_packages(wheels: dict[str, Zi
     whole, light = (
         {name for name in wheels[key].namelist() if ".dist-info/" not in name} for key in ("whole", "light")
     )
-    left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in whole ^ light}
+    unused = r"steersman_servers/control/(store/etcd/.*|ui/vendor/xterm\.js|.*\.pyi)"
+    different = (name for name in whole ^ light if not re.fullmatch(unused, name))
+    left_out = {"/".join(name.split("/")[:2]).removeprefix("steersman_servers/") for name in different}
 
     assert left_out == {"examples", "installer", "lab", "monitoring", "net", "node", "steersman_root.pth", "tzdata.zip"}
 
