@@ -512,7 +512,6 @@ steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
-steersman.images.packing.decompressing: (stream)
 steersman.images.packing.unpacked: '(file, allowed=0, check_room=...)'
 steersman.images.reference: module
 steersman.images.reference.DEFAULT_DOMAIN: value

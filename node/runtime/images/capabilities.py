@@ -88,7 +88,7 @@ def _copy_capabilities(layer: io.BufferedReader, root: Path, programs: Mapping[s
     """Give each program the capabilities of the entry that has its contents."""
     import tarfile  # noqa: PLC0415 - only pulls need it
 
-    from steersman_common.images.packing import decompressing  # noqa: PLC0415 - loads zstandard
+    from steersman_common.images.compression import decompressing  # noqa: PLC0415 - likewise
 
     remaining = {status.st_ino for status in programs.values()}
     try:
