@@ -1,8 +1,8 @@
 """A host that asks the agent's own decision (`steersman_common.kubelet.obstacles`) whether a pod can start.
 
 This module only collects that decision's inputs from the store. What no object shows is assumed to work: the node has
-AppArmor, every host path and every runtime handler. A CSI driver counts as registered if it has a CSIDriver object or is
-in the node's CSINode, because its simulated pods cannot register it.
+AppArmor, every host path and every runtime handler. Simulated pods cannot register a CSI driver, so it counts as
+registered if a CSIDriver object or a PersistentVolume names it. An inline volume needs that object on any node.
 """
 
 from __future__ import annotations
@@ -16,13 +16,14 @@ from steersman._testing.protocol import UNSAFE_SYSCTLS
 from steersman.document import Document
 from steersman.types import Node
 from steersman.types.core import ConfigMap, Container, Namespace, Pod, Secret, Service
-from steersman.types.storage import CSIDriver, CSINode, PersistentVolumeClaim
+from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman_common.kubelet.admission import NODE_OS, OS_LABEL, NodeState, Port
 from steersman_common.kubelet.claims import Storage
 from steersman_common.kubelet.obstacles import Obstacle, Step, container_obstacle, find_obstacle, running_obstacles
 from steersman_common.kubelet.sources import Sources
 from steersman_common.newdefaults import KUBELET_RULES, is_on
 from steersman_common.pods import podfeatures, sysctls
+from steersman_common.pods.references import claim_names
 
 CHECKED_KINDS: Final = (
     "ConfigMap",
@@ -30,7 +31,6 @@ CHECKED_KINDS: Final = (
     "PersistentVolumeClaim",
     "PersistentVolume",
     "CSIDriver",
-    "CSINode",
     "RuntimeClass",
 )
 T = TypeVar("T")
@@ -90,14 +90,16 @@ class CheckingHost(Host):
         )
 
     def _storage(self, pod: Pod) -> Storage:
+        claims = _Stored(self._context, "PersistentVolumeClaim", PersistentVolumeClaim.from_dict)
+        volumes = _Stored(self._context, "PersistentVolume", _volume)
         drivers = _Stored(self._context, "CSIDriver", CSIDriver.from_dict)
-        csi_node = CSINode.from_dict(self._context.find("CSINode", "", pod.spec.node_name) or {})
-        return Storage(
-            claims=_Stored(self._context, "PersistentVolumeClaim", PersistentVolumeClaim.from_dict),
-            volumes=_Stored(self._context, "PersistentVolume", _volume),
-            csi_drivers=drivers,
-            registered_drivers={*drivers, *(driver.name for driver in csi_node.spec.drivers)},
-        )
+        registered = set(drivers)
+        for name in claim_names(pod):
+            claim = claims.get(f"{pod.namespace}/{name}")
+            volume = volumes.get(claim.spec.volume_name) if claim is not None and claim.spec.volume_name else None
+            if volume is not None and "csi" in volume.spec:
+                registered.add(volume.spec["csi"]["driver"])
+        return Storage(claims=claims, volumes=volumes, csi_drivers=drivers, registered_drivers=registered)
 
 
 class _Stored(Mapping[str, T], Generic[T]):

@@ -76,6 +76,16 @@ def test_a_waiting_pod_starts_when_its_csi_driver_is_installed(cluster):
     assert_outcome(cluster.client, "default", "web", READY)
 
 
+def test_the_driver_of_a_persistent_volume_needs_no_csi_driver_object(cluster):
+    modes = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    source = {"csi": {"driver": "disks.test", "volumeHandle": "1"}, "capacity": {"storage": "1Gi"}}
+    request = {"volumeName": "disk", "resources": {"requests": {"storage": "1Gi"}}}
+    cluster.client.create(named("PersistentVolume", "disk", spec=modes | source))
+    cluster.client.create(named("PersistentVolumeClaim", "data", spec=modes | request))
+    cluster.client.create(pod("web", MOUNT, podtable.claim("data")))
+    assert_outcome(cluster.client, "default", "web", READY)
+
+
 @pytest.mark.parametrize("ending", ["deletion", "status", "reset"])
 def test_an_ended_pod_frees_its_host_port(cluster, ending):
     cluster.client.create(pod("old", {"ports": [PORT]}, HERE))
