@@ -23,7 +23,6 @@ REAL_PODS = "steersman_real_pods"
 SWITCHES = "--steersman-lab=NAME or --steersman-kubeconfig=PATH"
 
 _reset_tests: set[pytest.Item] = set()  # the running test, once the cluster has been reset for it
-_begun: set[tuple[pytest.Item, Cluster]] = set()  # the running test, with each cluster that knows of it
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -83,8 +82,6 @@ def steersman_clean_cluster(steersman_cluster: Cluster, request: pytest.FixtureR
 @pytest.hookimpl(tryfirst=True)
 def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> None:
     """Reset before a test's first fixture, so that no order of fixtures lets the reset delete their objects."""
-    if fixturedef.scope == "function":
-        _begin(request.node)
     if fixturedef.scope == "function" and "steersman_clean_cluster" in request.fixturenames:
         cluster = request.node.funcargs.get("steersman_cluster")
         if cluster is not None and cluster.simulated:
@@ -99,7 +96,17 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    _begin(item)
+    """After the test, warn about the rules that its body has added in vain.
+
+    Those of fixtures exist by now. Any test may need them, so they are reported when their cluster ends.
+    """
+    if "steersman.testing" not in sys.modules:  # there is no cluster
+        return
+    from pytest_steersman.report import clusters_of  # noqa: PLC0415
+
+    for cluster in clusters_of(item):
+        cluster._begin_test()  # noqa: SLF001
+        item.addfinalizer(partial(_warn_about_rules, item, cluster))
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -136,23 +143,7 @@ def _selected_cluster(config: pytest.Config) -> AbstractContextManager[Cluster]:
     )
 
 
-def _begin(test: pytest.Item) -> None:
-    """After the test, warn about the rules that it or its own fixtures have added in vain.
-
-    Those of wider fixtures exist by now. Any test may need them, so they are reported when their cluster ends.
-    """
-    testing = sys.modules.get("steersman.testing")
-    if testing is None:
-        return
-    for value in (getattr(test, "funcargs", None) or {}).values():
-        if isinstance(value, testing.Cluster) and (test, value) not in _begun:
-            _begun.add((test, value))
-            value._begin_test()  # noqa: SLF001
-            test.addfinalizer(partial(_end, test, value))
-
-
-def _end(test: pytest.Item, cluster: Cluster) -> None:
-    _begun.remove((test, cluster))
+def _warn_about_rules(test: pytest.Item, cluster: Cluster) -> None:
     for message in cluster._take_unused_rules(of_test=True):  # noqa: SLF001
         warnings.warn_explicit(message, UserWarning, test.location[0], (test.location[1] or 0) + 1)
 

@@ -25,14 +25,20 @@ def amend(report: pytest.TestReport, test: pytest.Item, call: pytest.CallInfo[No
     if report.failed and call.excinfo is not None and isinstance(call.excinfo.value, NotSimulatedError):
         report.outcome = "skipped"
         report.longrepr = str(test.path), (test.location[1] or 0) + 1, f"Skipped: {call.excinfo.value}"
-    fixtures = getattr(test, "funcargs", None) or {}
-    for cluster in dict.fromkeys(value for value in fixtures.values() if isinstance(value, Cluster)):
+    for cluster in clusters_of(test):
         if report.failed and call.when != "teardown":
             _add_section(report, "steer why", _explanation(cluster))
             _add_section(report, "simulated pods", cluster._pods_note())  # noqa: SLF001
             _add_section(report, "API warnings", _listed(_warnings(cluster)))
         elif call.when == "teardown":
             _warnings(cluster)  # the next test starts without them
+            cluster._end_test()  # noqa: SLF001
+
+
+def clusters_of(test: pytest.Item) -> list[Cluster]:
+    """Return the clusters among a test's fixtures."""
+    fixtures = getattr(test, "funcargs", None) or {}
+    return list(dict.fromkeys(value for value in fixtures.values() if isinstance(value, Cluster)))
 
 
 def _add_section(report: pytest.TestReport, title: str, text: str) -> None:

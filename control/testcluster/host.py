@@ -79,13 +79,12 @@ class SteeredHost(CheckingHost):
             return False
         return any(self.behavior(pod, container, 0).run_s == math.inf for container in pod.spec.containers)
 
-    def expect_rules_of(self, namespace: Namespace) -> None:
-        """Record the rules in a namespace's new annotation, because no pod may ever ask for them."""
-        with suppress(ValueError):  # its pods report it
-            for key, rule, origin in _annotated(
-                namespace.metadata.annotations, "namespace", namespace.name, namespace.uid
-            ):
-                self.usage.add_rule(key, rule, origin, again=True)
+    def expect_new_rules(self, old: Namespace | None, new: Namespace) -> None:
+        """Record the rules that a namespace's annotation has gained, because no pod may ever ask for them."""
+        earlier = _of_namespace(old) if old is not None else []
+        for candidate in _of_namespace(new):
+            if candidate not in earlier:
+                self.usage.add_rule(candidate.key, candidate.rule, candidate.origin, again=True)
 
     def container_obstacle(self, pod: Pod, container: Container, pod_ip: str) -> Obstacle | None:
         if problem := self.warning(pod):
@@ -109,6 +108,12 @@ class SteeredHost(CheckingHost):
         owner = pod.metadata.controller  # a template's rule may be meant for only one of its pods
         candidates += _annotated(pod.metadata.annotations, "pod", pod.name, owner.uid if owner else pod.uid)
         return candidates + [_Candidate(None, rule) for rule in self.added.by_pod.get(pod.uid, ())]
+
+
+def _of_namespace(namespace: Namespace) -> list[_Candidate]:
+    with suppress(ValueError):  # its pods report it
+        return _annotated(namespace.metadata.annotations, "namespace", namespace.name, namespace.uid)
+    return []
 
 
 def _annotated(annotations: dict[str, str], kind: str, name: str, uid: str) -> list[_Candidate]:

@@ -95,6 +95,7 @@ class Nodes:
             "print_log": self.print_log,
             "steer": self.steer,
             "begin_test": self.begin_test,
+            "end_test": self.end_test,
             "take_unused_rules": self.take_unused_rules,
             "pods_note": self.pods_note,
         }
@@ -158,7 +159,7 @@ class Nodes:
         if new is None:
             return
         if old is None or old.metadata.annotations.get(SIMULATE) != new.metadata.annotations.get(SIMULATE):
-            self._host.expect_rules_of(new)
+            self._host.expect_new_rules(old, new)
             self._kubelets.wake(new.name)
 
     def _node_changed(self, old: Node | None, new: Node | None) -> None:
@@ -264,6 +265,9 @@ class Nodes:
 
     async def begin_test(self) -> None:
         self._host.usage.begin_test()
+
+    async def end_test(self) -> None:
+        self._host.usage.end_test()
 
     async def take_unused_rules(self, of_test: bool) -> list[str]:
         return self._host.usage.take_unused_rules(of_test=of_test)

@@ -24,13 +24,13 @@ class _Unused:
 
     Attributes:
         others: containers that it was tried on.
-        outlives_test: it existed before the present test, so a later test may be the one that needs it.
+        is_shared: it comes from a fixture and not from a test's body, so another test may be the one that needs it.
     """
 
     rule: Rule
     origin: str
     others: dict[str, None] = field(default_factory=dict)
-    outlives_test: bool = False
+    is_shared: bool = False
 
     def message(self) -> str:
         fields = {name: value for name, value in msgspec.to_builtins(self.rule).items() if _is_set(name, value)}
@@ -46,6 +46,7 @@ class Usage:
     def __init__(self) -> None:
         self._unused: dict[Hashable, _Unused] = {}
         self._known: set[Hashable] = set()
+        self._matched: set[Rule] = set()
         self._pods: dict[str, bool] = {}  # by key: whether the pod could finish, and does not
 
     def add_rule(self, key: Hashable, rule: Rule, origin: str, *, again: bool = False) -> None:
@@ -60,6 +61,7 @@ class Usage:
             return
         if unused.rule.selects(pod, container, 0):
             del self._unused[key]
+            self._matched.add(unused.rule)
         elif len(unused.others) < MAX_EXAMPLES:
             unused.others[f"container {container.name} of pod {pod.name} (image {container.image})"] = None
 
@@ -68,14 +70,32 @@ class Usage:
             self._pods[pod.key] = never_finishes
 
     def begin_test(self) -> None:
+        """Note that a test's fixtures are set up, and that its body follows."""
+        self._share_rules()
+
+    def end_test(self) -> None:
+        """Note that a test's fixtures are torn down."""
+        self._share_rules()
         self._pods.clear()
+
+    def _share_rules(self) -> None:
         for unused in self._unused.values():
-            unused.outlives_test = True
+            unused.is_shared = True
 
     def take_unused_rules(self, *, of_test: bool) -> list[str]:
-        """Return a warning for each rule that has not matched, or only for those of the present test."""
-        keys = [key for key, unused in self._unused.items() if not (of_test and unused.outlives_test)]
-        return [self._unused.pop(key).message() for key in keys]
+        """Return a warning for each rule that has not matched, or only for those of the present test's body.
+
+        A fixture may add the same rule for many tests. It is reported once, and only if no test has used it.
+        """
+        keys = [key for key, unused in self._unused.items() if not (of_test and unused.is_shared)]
+        settled = set(self._matched)
+        messages = []
+        for key in keys:
+            unused = self._unused.pop(key)
+            if not (unused.is_shared and unused.rule in settled):
+                messages.append(unused.message())
+            settled.add(unused.rule)
+        return messages
 
     @property
     def pods(self) -> Mapping[str, bool]:

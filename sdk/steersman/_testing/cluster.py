@@ -161,6 +161,11 @@ class Cluster(Steering):
         with suppress(RuntimeError):  # the cluster is real, or has ended
             self._call("begin_test")
 
+    def _end_test(self) -> None:
+        """Tell the cluster that its pods so far are not those of the next test."""
+        with suppress(RuntimeError):
+            self._call("end_test")
+
     def _take_unused_rules(self, *, of_test: bool = False) -> list[str]:
         """Return a warning for each rule that has matched no container, and has not been reported."""
         with suppress(RuntimeError):
@@ -223,8 +228,18 @@ def local_cluster(
             for note in filter(None, (*cluster._take_unused_rules(), cluster._pods_note())):
                 error.add_note(note)
             raise
-        for message in cluster._take_unused_rules():
+        for message in cluster._take_unused_rules(of_test=True):
             warnings.warn(message, stacklevel=3)
+        for message in cluster._take_unused_rules():
+            _warn_without_failing(message)
+
+
+def _warn_without_failing(message: str) -> None:
+    """Warn about a fixture's rule, also under `-W error`: the tests that need it may not have been selected."""
+    try:
+        warnings.warn(message, stacklevel=4)
+    except UserWarning as warning:
+        warnings.showwarning(warning, UserWarning, __file__, 0)
 
 
 @contextmanager

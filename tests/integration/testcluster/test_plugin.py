@@ -172,3 +172,37 @@ def test_a_failed_test_is_told_that_its_pods_neither_answer_nor_finish(output: s
     assert "never answer" in note
     assert "/task" in note.partition("never finish")[2]
     assert "/migrate" not in note
+
+
+STRICT_TESTS = """
+    import pytest
+
+    @pytest.fixture(autouse=True)
+    def rules(steersman_cluster, steersman_namespace):
+        steersman_cluster.simulate_pods(steersman_namespace, image="used-once", log="hello")
+        steersman_cluster.simulate_pods(steersman_namespace, image="never-used", log="hello")
+
+    def test_without_a_pod():
+        pass
+
+    def test_with_a_pod(steersman_cluster, steersman_namespace):
+        spec = {"containers": [{"name": "c", "image": "used-once"}]}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec}
+        steersman_cluster.client.create(pod, namespace=steersman_namespace)
+        steersman_cluster.client.wait("pods", "web", "Ready", steersman_namespace)
+
+    def test_typo(steersman_cluster, steersman_namespace):
+        steersman_cluster.simulate_pods(steersman_namespace, image="typo", exit_code=1)
+
+    def test_last():
+        pass
+"""
+
+
+@pytest.mark.slow
+def test_with_warnings_as_errors_only_a_tests_own_unused_rule_fails_it(tmp_path: Path):
+    output = run_pytest(tmp_path, STRICT_TESTS, "-W", "error")
+    errors = [line.split()[1] for line in output.splitlines() if line.startswith("ERROR ")]
+    assert errors == ["test_it.py::test_typo"], output
+    assert output.count('the rule {"image":"never-used"') == 1
+    assert 'the rule {"image":"used-once"' not in output

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from steersman.testing import simulated_cluster
+from steersman.types import Pod
 from tests.support.patience import PATIENCE_S
 from tests.support.testclusters import named
 
@@ -34,6 +35,21 @@ def test_only_the_unused_rules_of_annotations_are_reported_and_only_once(cluster
         'the rule {"labels":"app=shop","ready":false} in the annotation of namespace default',
         'the rule {"container":"typo","exitCode":0} in the annotation of pod web',
     ]
+    assert not cluster._take_unused_rules()
+
+
+def test_a_used_rule_is_not_reported_when_its_annotation_gets_another_rule(cluster):
+    cluster._take_unused_rules()
+    first = "{image: web, exitCode: 0}"
+    task = pod()
+    task["spec"]["restartPolicy"] = "Never"
+    cluster.client.patch("namespaces", "default", {"metadata": {"annotations": {SIMULATE: first}}})
+    cluster.client.create(task)
+    cluster.client.wait(Pod, "web", lambda pod: pod.finished, timeout=PATIENCE_S)
+    both = f"[{first}, {{image: other, log: a}}]"
+    cluster.client.patch("namespaces", "default", {"metadata": {"annotations": {SIMULATE: both}}})
+    cluster.client.create(named("Pod", "other", spec={"containers": [{"name": "other", "image": "other"}]}))
+    cluster.client.wait(Pod, "other", "Ready", timeout=PATIENCE_S)
     assert not cluster._take_unused_rules()
 
 
