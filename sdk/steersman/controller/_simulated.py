@@ -26,9 +26,10 @@ async def start(
     """
     served = {f"{info.api_version}/{info.kind}" for info in await admin.kinds()}
     for controller, settings in zip(controllers, settings_of(controllers), strict=True):
+        existing = {namespace["metadata"]["name"] for namespace in await admin.list("namespaces")}
         namespaces = [
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-            for name in sorted({NAMESPACE, settings.lease_namespace})
+            for name in sorted({NAMESPACE, settings.lease_namespace} - existing)
         ]
         definitions = [kind.crd() for kind in settings.permitted_kinds if type_name(kind) not in served]
         served.update(map(type_name, settings.permitted_kinds))

@@ -35,3 +35,4 @@ def test_controllers_are_simulated_beside_a_package_named_control(tmp_path, firs
     (tmp_path / "program.py").write_text(first_line + PROGRAM)
     ran = subprocess.run([sys.executable, tmp_path / "program.py"], capture_output=True, text=True, check=False)
     assert ran.stdout == "project project True\n", ran.stderr
+    assert "Warning" not in ran.stderr
