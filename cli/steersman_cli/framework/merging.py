@@ -3,6 +3,8 @@
 A value that only one side changed takes that side's version. If both changed a list, its items are matched by the
 first of `ITEM_KEYS` that tells them apart. That needs no schema, so it also works for custom kinds. Any other value
 that both sides changed differently is a conflict. kubectl lets the editor win in that case.
+
+A key is only a guess at an item's identity, so cases that depend on the guess are conflicts too: see `_is_ambiguous`.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ class EditConflictError(click.ClickException):
     """Another writer has set edited fields to other values."""
 
     def __init__(self, fields: list[str]) -> None:
-        super().__init__(f"{', '.join(fields)} changed in the cluster while you were editing. Nothing was saved")
+        super().__init__(f"{', '.join(fields)} changed in the cluster while you were editing. The object was not saved")
 
 
 def apply_edit(original: Document, edited: Document, current: Document) -> None:
@@ -91,7 +93,7 @@ def _merge(original: Any, edited: Any, current: Any, path: str, conflicts: list[
             return _merge_mappings(mappings, f"{path}.{{}}" if path else "{}", conflicts)
     elif all(isinstance(side, list) for side in present):
         indexed = _indexed([side if isinstance(side, list) else [] for side in sides], path)
-        if indexed and (order := _merged_order(*indexed)) is not None:
+        if indexed and (path in SETS or not _is_ambiguous(*indexed)) and (order := _merged_order(*indexed)) is not None:
             items = _merge_mappings(indexed, f"{path}[{{}}]", conflicts)
             return [items[key] for key in order if key in items]
     conflicts.append(path)
@@ -125,6 +127,19 @@ def _indexed(lists: list[list[Any]], path: str) -> list[Items] | None:
 
 def _identity(item: Document, keys: tuple[str, ...]) -> str:
     return "/".join(str(item[key]) for key in keys if key in item)
+
+
+def _is_ambiguous(original: Items, edited: Items, current: Items) -> bool:
+    """Whether matching by key could duplicate an item, bring back a deleted one, or blend two new ones.
+
+    An edit of an item's key looks like a deletion and an addition. A new item that both sides have may differ by the
+    server's defaults, but must not change the stored one.
+    """
+    mine = edited.keys() - original.keys()
+    theirs = current.keys() - original.keys()
+    if original.keys() - edited.keys() - current.keys() and mine != theirs:
+        return True
+    return any(_merge(_ABSENT, edited[key], current[key], "", []) != current[key] for key in mine & theirs)
 
 
 def _merged_order(original: Items, edited: Items, current: Items) -> list[Hashable] | None:

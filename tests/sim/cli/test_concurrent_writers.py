@@ -1,5 +1,6 @@
 """No command or dashboard action reverts what another writer changes between its read and its write."""
 
+import base64
 import json
 import re
 import subprocess
@@ -7,12 +8,23 @@ from pathlib import Path
 
 import click
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding
 
+from steersman.answers import Patch
 from steersman.errors import ApiError
+from steersman.types.core import ObjectReference
 from steersman_cli.commands.insight import dashboardactions as dashboard
+from steersman_cli.commands.insight.fix import apply_fix
+from steersman_cli.compose._removal import Remover
+from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.updates import update_object
-from tests.sim.undo.world import definition, manifest, workload
+from steersman_cli.volumes import recovery
+from steersman_common.volumes.listing import Volume
+from tests.sim.undo.world import CLAIM, definition, manifest, workload
 
 CONTAINERS = {"containers": [{"name": "app", "image": "app:1", "args": ["a"], "env": [{"name": "A", "value": "1"}]}]}
 THEIR_VARIABLE = {"op": "add", "path": "/spec/template/spec/containers/0/env/-", "value": {"name": "THEIRS"}}
@@ -47,12 +59,12 @@ def race(cluster, namespace, monkeypatch):
 
     async def unary(service, method, request, **options):
         if method in ("Patch", "Update") and pending:
-            kind, name, operation = pending.pop()
-            await cluster.async_client.patch(kind, name, [operation], namespace, format="json")
+            kind, name, operation, subresource = pending.pop()
+            await cluster.async_client.patch(kind, name, [operation], namespace, format="json", subresource=subresource)
         return await send(service, method, request, **options)
 
     monkeypatch.setattr(transport, "unary", unary)
-    yield lambda kind, operation, name="web": pending.append((kind, name, operation))
+    yield lambda kind, operation, name="web", subresource="": pending.append((kind, name, operation, subresource))
     assert not pending, "nothing was written"
 
 
@@ -182,6 +194,92 @@ def test_another_writers_taint_is_kept(steer, race, stored, cluster, line, mine)
     assert "THEIRS" in stored("nodes", node)
     assert mine in stored("nodes", node)
     cluster.client.patch("nodes", node, {"spec": {"taints": None, "unschedulable": None}})
+
+
+def offered_fix(deployment):
+    metadata = deployment["metadata"]
+    target = ObjectReference(**page_of(deployment), resource_version=metadata["resourceVersion"])
+    body = {"spec": {"template": {"spec": {"containers": [{"name": "app", "image": "fixed:2"}]}}}}
+    return Patch(target, body=body, generation=metadata["generation"])
+
+
+@pytest.mark.usefixtures("steer")
+def test_a_fix_is_not_applied_to_a_spec_that_has_just_changed(race, stored):
+    patch = offered_fix(json.loads(stored("deployments")))
+    race("deployments", THEIR_IMAGE)
+    with pytest.raises(click.ClickException, match="ask why again"):
+        Session().run(lambda client: apply_fix(client, patch))
+    assert "theirs:2" in stored("deployments")
+
+
+@pytest.mark.usefixtures("steer")
+def test_a_fix_keeps_a_change_outside_the_spec(race, stored):
+    patch = offered_fix(json.loads(stored("deployments")))
+    race("deployments", {"op": "add", "path": "/metadata/labels", "value": {"a": "THEIRS"}})
+    Session().run(lambda client: apply_fix(client, patch))
+    assert "THEIRS" in stored("deployments")
+    assert "fixed:2" in stored("deployments")
+
+
+@pytest.fixture
+def signing_request(cluster, namespace):
+    builder = x509.CertificateSigningRequestBuilder(x509.Name.from_rfc4514_string("CN=ann"))
+    pem = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256()).public_bytes(Encoding.PEM)
+    spec = {"request": base64.b64encode(pem).decode(), "signerName": "example.com/ca", "usages": ["client auth"]}
+    cluster.client.create(manifest("certificates.k8s.io/v1/CertificateSigningRequest", namespace, spec=spec))
+    return namespace
+
+
+def test_a_request_that_has_just_been_denied_is_not_approved(steer, race, stored, signing_request):
+    denial = {"op": "add", "path": "/status", "value": {"conditions": [{"type": "Denied", "status": "True"}]}}
+    race("csr", denial, signing_request, "approval")
+    assert "already Denied" in steer(f"certificate approve {signing_request}", 1)
+    assert "Approved" not in stored("csr", signing_request)
+
+
+def test_an_approval_keeps_another_writers_change(steer, race, stored, signing_request):
+    race("csr", {"op": "add", "path": "/metadata/labels", "value": {"a": "THEIRS"}}, signing_request)
+    steer(f"certificate approve {signing_request}")
+    assert "THEIRS" in stored("csr", signing_request)
+    assert "Approved" in stored("csr", signing_request)
+
+
+@pytest.mark.usefixtures("steer")
+def test_compose_stop_records_the_replicas_that_it_replaces(race, stored, cluster, namespace):
+    deployment = workload("Deployment", "app", paused=True)  # so that there are no pods to wait for
+    deployment["metadata"]["labels"] = {PROJECT: "p"}
+    deployment["spec"]["template"]["metadata"]["labels"] |= {SERVICE: "app"}
+    cluster.client.create(deployment, namespace=namespace)
+
+    async def stop_and_start(client):
+        remover = Remover(client, "p", namespace, print)
+        await remover.stop(["app"], None)
+        stopped = (await remover.services())["app"]
+        assert stopped.is_stopped
+        await remover.resume(stopped)
+
+    race("deployments", {"op": "replace", "path": "/spec/replicas", "value": 3}, "app")
+    Session().run(stop_and_start)
+    assert json.loads(stored("deployments", "app"))["spec"]["replicas"] == 3
+
+
+@pytest.mark.usefixtures("steer")
+def test_a_volume_that_has_just_been_claimed_is_not_erased(race, stored, cluster, namespace):
+    selected = {"annotations": {"volume.kubernetes.io/selected-node": "node-1"}}
+    cluster.client.create(manifest("PersistentVolumeClaim", "old", metadata=selected, spec=CLAIM), namespace=namespace)
+    cluster.settle()
+    name = cluster.client.get("pvc", "old", namespace)["spec"]["volumeName"]
+    cluster.client.patch("pv", name, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    cluster.client.delete("pvc", "old", namespace)
+    cluster.settle()
+    volume = Volume(name, "Released", node="", path="", document=cluster.client.get("pv", name))  # no node to wait for
+    race("pv", {"op": "replace", "path": "/spec/claimRef", "value": {"namespace": namespace, "name": "new"}}, name)
+
+    with pytest.raises(recovery.VolumeError, match="has just been bound"):
+        Session().run(lambda client: recovery.delete(client, volume))
+
+    assert "deletionTimestamp" not in stored("pv", name)
+    assert json.loads(stored("pv", name))["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
 
 
 def page_of(document):

@@ -45,3 +45,25 @@ def test_ports_differ_by_protocol():
     tcp = {"port": 53, "protocol": "TCP"}
     udp = {"port": 53, "protocol": "UDP"}
     assert merged([tcp, udp], [tcp], [tcp | {"nodePort": 1}, udp]) == [tcp | {"nodePort": 1}]
+
+
+@pytest.mark.parametrize(
+    ("edited", "current"),
+    [("/mine", "/theirs"), ("/mine", None), (None, "/theirs")],
+    ids=["both-rename", "they-delete", "i-delete"],
+)
+def test_an_item_whose_key_is_edited_is_neither_duplicated_nor_brought_back(edited, current):
+    sides = ([{"name": "data", "mountPath": path}] if path else [] for path in ("/data", edited, current))
+    with pytest.raises(EditConflictError):
+        merged(*sides)
+
+
+def test_two_new_items_with_the_same_key_are_not_blended():
+    theirs = {"key": "a", "effect": "NoExecute"}
+    with pytest.raises(EditConflictError):
+        merged([], [theirs | {"tolerationSeconds": 5}], [theirs])
+
+
+def test_a_new_item_that_the_server_has_stored_with_defaults_is_no_conflict():
+    stored = [{"name": "a", "imagePullPolicy": "Always"}]
+    assert merged([], [{"name": "a"}], stored) == stored
