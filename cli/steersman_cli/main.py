@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -180,10 +181,20 @@ class _Steer(ExtensibleGroup):
 )
 @click.option("--as-group", "groups", multiple=True, metavar="GROUP", help="Group to impersonate. Can be repeated.")
 @click.option("--as-uid", "uid", default="", metavar="UID", help="UID to impersonate.")
+@click.option("-s", "--server", default="", metavar="URL", help="Use this API server, such as https://HOST:6443.")
+@click.option("--token", default="", help="Log in with this bearer token.")
+@click.option("--client-certificate", default="", metavar="FILE", help="Log in with this certificate.")
+@click.option("--client-key", default="", metavar="FILE", help="Private key for --client-certificate.")
+@click.option("--certificate-authority", default="", metavar="FILE", help="Verify the server with this CA.")
+@click.option("--tls-server-name", default="", metavar="NAME", help="Expect this name in the server's certificate.")
+@click.option(
+    "--insecure-skip-tls-verify", is_flag=True, help="Do not verify the server. Others can then intercept requests."
+)
 @duration_option("--request-timeout", default="30", text="How long to wait for a single request, such as 5, 30s or 2m.")
 @click.pass_context
 def steer(
     ctx: click.Context,
+    /,
     namespace: str,
     cluster: str,
     config: Path | None,
@@ -193,6 +204,7 @@ def steer(
     user: str,
     groups: tuple[str, ...],
     uid: str,
+    **overrides: Any,
 ) -> None:
     """Control Steersman clusters. Most commands work like kubectl's.
 
@@ -217,7 +229,12 @@ def steer(
         config=config,
         timeout=request_timeout,
         acting=tuple((f"impersonate-{part}", value) for part, value in acting if value),
+        has_connection_flags=any(overrides.values()),
     )
+    if flags := [f"--{name.replace('_', '-')}" for name, value in overrides.items() if value]:
+        from steersman_cli.commands.access.overrides import Overrides, override_connection  # noqa: PLC0415 - seldom needed
+
+        override_connection(ctx.obj, Overrides(**overrides), ", ".join(flags))
 
 
 def main() -> None:

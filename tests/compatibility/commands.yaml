@@ -2,13 +2,21 @@ steer: {does: group}
 steer --as: {takes: text}
 steer --as-group: {takes: text, repeatable: true}
 steer --as-uid: {takes: text}
+steer --certificate-authority: {takes: text}
+steer --client-certificate: {takes: text}
+steer --client-key: {takes: text}
 steer --cluster: {takes: text}
 steer --config: {takes: path}
 steer --context: {takes: text}
+steer --insecure-skip-tls-verify: {takes: nothing}
 steer --kubeconfig: {takes: file}
 steer --namespace: {takes: text}
 steer --request-timeout: {takes: duration, default: '30'}
+steer --server: {takes: text}
+steer --tls-server-name: {takes: text}
+steer --token: {takes: text}
 steer -n: {takes: text}
+steer -s: {takes: text}
 steer annotate: {does: command}
 steer annotate --all: {takes: nothing}
 steer annotate --all-namespaces: {takes: nothing}
@@ -1406,10 +1414,9 @@ steer edit -R: {takes: nothing}
 steer edit -f: {takes: text, repeatable: true}
 steer edit -k: {takes: text}
 steer edit -o: {takes: form}
-steer edit <1>: {takes: text, values: -1, required: true}
+steer edit <1>: {takes: text, values: -1}
 steer envtest: {does: command}
 steer envtest <1>: {takes: directory}
-steer edit <1>: {takes: text, values: -1}
 steer events: {does: command}
 steer events --all-namespaces: {takes: nothing}
 steer events --allow-missing-template-keys: {takes: nothing, default: true}

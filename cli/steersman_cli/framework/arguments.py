@@ -26,12 +26,24 @@ GLOBAL: Final = (
     "--as-group",
     "--as-uid",
 )
+# Further options of `steer` itself. After a command that has an option of the same name, they are the command's.
+CONNECTION: Final = (
+    "-s",
+    "--server",
+    "--token",
+    "--client-certificate",
+    "--client-key",
+    "--certificate-authority",
+    "--tls-server-name",
+    "--insecure-skip-tls-verify",
+)
+FOREIGN_SYNTAX: Final = ("compose", "lab", "package")  # after these commands, no CONNECTION option is steer's
 IMPLIED_VALUES: Final = {"--validate": "strict", "--cascade": "background"}  # kubectl takes these flags without a value
 
 
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
     """Rewrite a command line for click: move global options before the command, and normalize `--flag=value`."""
-    global_options, rest = _split_global_options(context, _with_separator(group, context, words))
+    global_options, rest = _split_global_options(group, context, _with_separator(group, context, words))
     if rest[:1] == ["help"]:  # `help get` means `get --help`
         rest = [*rest[1:], "--help"]
     return global_options + _normalize_flags(group, context, rest)
@@ -65,20 +77,25 @@ def _with_separator(group: click.Group, context: click.Context, words: Sequence[
     return list(words)
 
 
-def _split_global_options(context: click.Context, words: Sequence[str]) -> tuple[list[str], list[str]]:
+def _split_global_options(
+    group: click.Group, context: click.Context, words: Sequence[str]
+) -> tuple[list[str], list[str]]:
     """Global options, which may appear anywhere before `--`, and the rest."""
     global_options: list[str] = []
     rest: list[str] = []
-    items = iter(words)
-    for item in items:
+    items = deque(words)
+    while items:
+        item = items.popleft()
         name, equals, stated = item.partition("=")
         # The remaining words belong to another program, or to `lab`, which has its own options.
         if item == "--" or (item == "lab" and not rest):
-            rest += [item, *items]
+            return global_options, [*rest, item, *items]
+        if name in CONNECTION and not rest:
+            global_options += _connection_words(group, context, item, items)
         elif name in GLOBAL and equals:
             global_options += [name, stated]
         elif item in GLOBAL:
-            value = next(items, None)
+            value = items.popleft() if items else None
             if item == "-n" and rest[:1] == ["compose"] and "logs" in rest and (value or "").isdecimal():
                 rest += [item, str(value)]  # Docker Compose's short form of --tail
                 continue
@@ -95,6 +112,7 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
     command: click.Command = group
     options: dict[str, click.Option] = {}
     normalized: list[str] = []
+    connection: list[str] = []
     postponed: list[str] = []  # in `create --dry-run -o yaml job`, the flags are meant for `job`
     remaining = deque(words)
     while remaining and remaining[0] != "--":
@@ -113,6 +131,9 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
                 option_words = _option_words(options[name], word, remaining)
             (postponed if is_early else normalized).extend(option_words)
             continue
+        if name in CONNECTION and words[0] not in FOREIGN_SYNTAX:
+            connection += _connection_words(group, context, word, remaining)
+            continue
         normalized.append(word)
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
@@ -120,7 +141,16 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
             if not isinstance(command, click.Group):
                 normalized += postponed
                 postponed = []
-    return [*normalized, *postponed, *remaining]
+    return [*connection, *normalized, *postponed, *remaining]
+
+
+def _connection_words(group: click.Group, context: click.Context, word: str, remaining: deque[str]) -> list[str]:
+    """Rewrite one of the `CONNECTION` options."""
+    name, equals, _ = word.partition("=")
+    option = next(each for each in group.params if isinstance(each, click.Option) and name in each.opts)
+    if not (option.is_flag or equals or remaining):
+        raise click.BadOptionUsage(word, f"{word} requires an argument", context)
+    return _option_words(option, word, remaining)
 
 
 def _option_words(option: click.Option, word: str, remaining: deque[str]) -> list[str]:

@@ -57,10 +57,18 @@ def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:
     return click.option(*names, multiple=True, callback=split, help=text, **options)
 
 
-def ignored_option(name: str, *, is_flag: bool = False) -> Callable[[F], F]:
-    """Accept a flag that tunes how kubectl works, and does not change its result. The guide lists these flags."""
+def ignored_option(name: str, *, is_flag: bool = False, warning: str = "") -> Callable[[F], F]:
+    """Accept a flag that tunes how kubectl works. If it can change kubectl's result, it needs a `warning`.
+
+    The guide lists these flags.
+    """
+
+    def warn(_context: click.Context, _option: click.Parameter, value: object) -> None:
+        if value and warning:
+            click.echo(f"Warning: {name} has no effect: {warning}", err=True)
+
     text = "Accepted for compatibility with kubectl. It has no effect."
-    return click.option(name, is_flag=is_flag, hidden=True, expose_value=False, help=text)
+    return click.option(name, is_flag=is_flag, hidden=True, expose_value=False, callback=warn, help=text)
 
 
 chunk_size_option = ignored_option("--chunk-size")

@@ -39,6 +39,7 @@ class Session:
     config: Path | None = None
     timeout: float = 30.0
     acting: tuple[tuple[str, str], ...] = ()  # metadata for impersonation
+    has_connection_flags: bool = False  # whether the command line has --server, --token or a TLS flag
     explicit_namespace: bool = field(init=False)  # whether the command line sets the namespace
     _kinds: list[pb.KindInfo] = field(default_factory=list)
 

@@ -12,6 +12,7 @@ import click
 import pytest
 import yaml
 
+from steersman import config
 from steersman.testing import local_cluster
 from steersman_cli import main
 
@@ -106,6 +107,21 @@ def test_describe_node_has_kubectls_sections(cluster, steer):
     assert {title for title in titles if title not in output} <= {"Lease:", "ProviderID:"}
 
 
+@pytest.mark.parametrize("login", ["token", "certificate"])
+@pytest.mark.parametrize("is_configured", [True, False])
+def test_flags_choose_the_server_and_the_user(cluster, steer, login, is_configured, tmp_path, monkeypatch, capfd):
+    configured = config.load(cluster.kubeconfig)
+    token = steer("create", "token", "default")[1].strip()
+    certificate = [f"--client-certificate={configured.certificate}", f"--client-key={configured.key}"]
+    flags = [f"--token={token}"] if login == "token" else certificate
+    if not is_configured:
+        flags += ["-s", configured.server, f"--certificate-authority={configured.ca}"]
+    monkeypatch.setenv("STEERSMAN_CONFIG", str(cluster.kubeconfig if is_configured else tmp_path / "absent"))
+
+    assert main.run(["auth", "whoami", *flags]) == 0
+    assert ("system:serviceaccount:default:default" in capfd.readouterr().out) == (login == "token")
+
+
 WEB = """
 apiVersion: apps/v1
 kind: Deployment
@@ -118,6 +134,13 @@ spec:
 IMAGE = "get deploy web -o jsonpath={..image}"
 # Each scenario starts with WEB applied. other.yaml has another selector, which cannot be updated.
 SCENARIOS = {
+    "connection": [
+        "get deploy web -o name --server https://127.0.0.1:1 --request-timeout 1s",
+        "get deploy web -o name --tls-server-name other.test --request-timeout 1s",
+        "get deploy web -o name --tls-server-name other.test --insecure-skip-tls-verify",
+        "get deploy web -o name --certificate-authority web.yaml --insecure-skip-tls-verify",
+        "get deploy web -o name --token",
+    ],
     "templates": [
         "get deploy web --template={{.spec.replicas}}",
         "get deploy web -o jsonpath --template={.kind}",

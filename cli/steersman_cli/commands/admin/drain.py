@@ -19,7 +19,7 @@ from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 from steersman_cli.framework.units import GRACE_PERIOD, WHOLE_SECONDS, optional_timeout
 from steersman_cli.framework.updates import update_object
-from steersman_common.notfound import ignoring, or_none
+from steersman_common.notfound import or_none
 
 RETRY_S = 1.0  # delay between attempts to evict a pod that a disruption budget protects
 
@@ -193,11 +193,15 @@ async def _evict_all(
         return
 
     async def remove(pod: Pod) -> None:
-        if disable_eviction:
-            with ignoring("NotFound"):
-                await client.delete(Pod, pod.name, pod.namespace, grace=grace_period if grace_period >= 0 else None)
-        else:
-            await _evict(client, pod, grace_period)
+        grace = grace_period if grace_period >= 0 else None
+        try:
+            if disable_eviction:
+                await client.delete(Pod, pod.name, pod.namespace, grace=grace, uid=pod.uid)
+            else:
+                await _evict(client, pod, grace)
+        except ApiError as error:
+            if error.reason != "NotFound" and not (error.reason == "Conflict" and await _is_replaced(client, pod)):
+                raise
         if await _wait_until_gone(client, pod, skip_after):
             print_line(f"pod/{pod.name} {'deleted' if disable_eviction else 'evicted'}")
 
@@ -230,14 +234,15 @@ def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], l
     return to_evict, daemons, unmanaged, with_local_data
 
 
-async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
+async def _evict(client: AsyncClient, pod: Pod, grace: int | None) -> None:
     eviction: dict[str, Any] = {
         "apiVersion": "policy/v1",
         "kind": "Eviction",
         "metadata": {"name": pod.name, "namespace": pod.namespace},
+        "deleteOptions": {"preconditions": {"uid": pod.uid}},
     }
-    if grace >= 0:
-        eviction["deleteOptions"] = {"gracePeriodSeconds": grace}
+    if grace is not None:
+        eviction["deleteOptions"]["gracePeriodSeconds"] = grace
     print_line(f"evicting pod {pod.namespace}/{pod.name}")
     while True:
         request = client.create_request(eviction, pod.namespace, subresource="eviction", name=pod.name)
@@ -245,10 +250,14 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
             await client.transport.unary("Objects", "Create", request)
             break
         except ApiError as error:
-            if error.reason == "NotFound":
-                break
             if error.reason != "TooManyRequests" or not await client.pause(RETRY_S):
                 raise
+
+
+async def _is_replaced(client: AsyncClient, pod: Pod) -> bool:
+    """Whether a pod is gone, or its name belongs to a new pod, which may be on another node."""
+    current = await or_none(client.get(Pod, pod.name, pod.namespace))
+    return current is None or current.uid != pod.uid
 
 
 def _is_overdue(pod: Pod, seconds: int) -> bool:

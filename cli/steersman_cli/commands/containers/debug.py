@@ -47,6 +47,8 @@ PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 # The parts of a pod that a copy has only with --keep-PART.
 KEPT_ON_REQUEST: Final = ("labels", "annotations", "liveness", "readiness", "startup")
 NOT_CUSTOMIZABLE: Final = ("name", "command", "image", "lifecycle", "volumeDevices")
+# The lists that --custom merges with the container's own, and the field that identifies their items.
+MERGE_KEYS: Final = {"env": "name", "ports": "containerPort", "volumeMounts": "mountPath"}
 copy_options = option_group(
     *(
         click.option(
@@ -118,6 +120,8 @@ def debug(session: Session, /, words: tuple[str, ...], **options: Any) -> int:
     for flag in ("replace", "set_image"):
         if options[flag] and not options["copy_to"]:
             raise click.ClickException(f"--{flag.replace('_', '-')} may only be used with --copy-to")
+    if options["custom"] and not options["image"] and not options["container"]:
+        raise click.ClickException("--custom needs a debug container: add --image or --container")
     if not options["image"] and not (options["copy_to"] and (options["container"] or options["set_image"])):
         raise click.ClickException("you must specify --image, or --copy-to together with the --container to change")
     return session.run(lambda client: _debug(session, client, words, options))
@@ -136,9 +140,11 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
         target, name = await pod_target(session, client, words[:1])
         command = words[1:]
     container = container_of(list(command), options)
+    custom = _custom_profile(options["custom"]) if options["custom"] else {}
     only_sets_images = not options["image"] and not options["container"]
     if target.info.kind == "Node":
         manifest = node_pod(name, f"node-debugger-{name}-{SystemEntropy().suffix()}", container, options["profile"])
+        manifest["spec"]["containers"] = [_customized(container, custom)]
         _inform(
             options,
             f"Creating debugging pod {manifest['metadata']['name']} with container {container['name']} on node {name}.",
@@ -154,12 +160,16 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
             added = None if only_sets_images else container
             _adjust_original(document["spec"], options)
             manifest = copy_of(document, options["copy_to"], added, same_node=options["same_node"], keep=keep)
+            manifest["spec"]["containers"] = [
+                _customized(each, custom) if each["name"] == container["name"] else each
+                for each in manifest["spec"]["containers"]
+            ]
             original = pod
             pod = Pod.from_dict(await client.create(manifest, timeout=session.timeout))
             if options["replace"]:
                 await client.delete(Pod, original.name, original.namespace, grace=0, uid=original.uid)
         else:
-            await _add_ephemeral_container(client, pod, container, options)
+            await _add_ephemeral_container(client, pod, _customized(container, custom), options)
     if only_sets_images or not (options["attach"] if options["attach"] is not None else options["stdin"]):
         return 0
     status = await _wait_until_started(client, pod, container["name"])
@@ -196,8 +206,6 @@ def container_of(command: list[str], options: dict[str, Any]) -> Document:
         container["env"] = [dict(zip(("name", "value"), pair.split("=", 1), strict=False)) for pair in options["env"]]
     if security_context := PROFILES[options["profile"]]:
         container["securityContext"] = security_context
-    if path := options.get("custom"):
-        container = merge_patch(container, _custom_profile(path))
     return container
 
 
@@ -205,7 +213,23 @@ def _custom_profile(path: Path) -> Document:
     fields = goyaml.load(read_text(path))
     if not isinstance(fields, dict) or fields.keys() & set(NOT_CUSTOMIZABLE):
         raise click.ClickException(f"{path} must contain fields of a container, except {', '.join(NOT_CUSTOMIZABLE)}")
+    for field, key in MERGE_KEYS.items():
+        items = fields.get(field) or []
+        if not isinstance(items, list) or not all(isinstance(item, dict) and key in item for item in items):
+            raise click.ClickException(f"{path}: {field} must be a list, and each of its items needs the field {key}")
     return fields
+
+
+def _customized(container: Document, custom: Document) -> Document:
+    """Apply the fields of --custom as a strategic merge patch."""
+    lists = {}
+    for field, key in MERGE_KEYS.items():
+        if items := custom.get(field):
+            own = {str(item[key]): item for item in container.get(field, [])}
+            merged = [merge_patch(own.pop(str(item[key]), {}), item) for item in items]
+            lists[field] = [*merged, *own.values()]
+    customized: Document = merge_patch(container, custom | lists)
+    return customized
 
 
 def _adjust_original(spec: Document, options: dict[str, Any]) -> None:

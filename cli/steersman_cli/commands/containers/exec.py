@@ -35,7 +35,7 @@ def exec_(session: Session, /, stdin: bool, terminal: bool, both: bool, words: t
       steer exec deploy/web -- hostname
       steer exec -it web-1 -c app -- sh
     """
-    target_words, options, command = _exec_words(("--", *words) if leading["filename"] and "--" not in words else words)
+    target_words, options, command = _exec_words(("--", *words) if leading["filename"] else words)  # click took the --
     options = leading | options
     stdin |= both or options["stdin"]
     terminal |= both or options["tty"]
@@ -50,7 +50,7 @@ def exec_(session: Session, /, stdin: bool, terminal: bool, both: bool, words: t
     async def work(client: AsyncClient) -> int:
         if options["filename"]:
             selected = await targets_of(session, client, read_manifests([options["filename"]]))
-            if len(selected) > 1 or target_words:
+            if len(selected) > 1:
                 raise click.ClickException("cannot exec into multiple objects at a time")
             target, session.namespace = selected[0]
             name = target.names[0]

@@ -49,7 +49,7 @@ from steersman_cli.framework.units import BYTES, WHOLE_SECONDS
     help="With --follow, fail if more logs are selected.  [default: no limit]",
 )
 @pod_timeout_option
-@ignored_option("--insecure-skip-tls-verify-backend", is_flag=True)
+@ignored_option("--insecure-skip-tls-verify-backend", is_flag=True, warning="a node's certificate is always verified")
 @click.pass_obj
 def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
     """Print the logs of a container.

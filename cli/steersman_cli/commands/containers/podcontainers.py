@@ -15,24 +15,22 @@ from steersman_cli.framework.session import Session, Target, label_of, namespace
 from steersman_cli.framework.units import duration_option
 
 POLL_S: Final = 0.5
-pod_timeout_option = duration_option(
-    "--pod-running-timeout", default=0.0, text="How long to wait for a workload to have a pod."
-)
+pod_timeout_option = duration_option("--pod-running-timeout", default=0.0, text="How long to wait for a running pod.")
 
 
 async def pods_of(session: Session, client: Reads, target: Target, name: str, timeout: float = 0.0) -> list[Pod]:
-    """Return the named pod, or a workload's pods. Wait up to `timeout` seconds for the workload to have one.
+    """Return the named pod, or a workload's pods. Wait up to `timeout` seconds for one that is not pending.
 
     Pods are sorted by preference: running, not terminating, ready, oldest.
     """
     namespace = namespace_for(target.info, session)
-    if target.info.kind == "Pod":
-        return [await client.get(Pod, name, namespace)]
-    workload = await client.get(target.key, name, namespace)
+    workload = None if target.info.kind == "Pod" else await client.get(target.key, name, namespace)
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout
-    while not (pods := await selected_pods(client, workload)):
-        if loop.time() >= deadline or not await client.pause(POLL_S):
+    while True:
+        pods = [await client.get(Pod, name, namespace)] if workload is None else await selected_pods(client, workload)
+        has_started = any(pod.status.phase != "Pending" for pod in pods)
+        if has_started or loop.time() >= deadline or not await client.pause(POLL_S):
             break
     if not pods:
         raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")

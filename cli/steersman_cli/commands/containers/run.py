@@ -7,23 +7,25 @@ import re
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from steersman.client import AsyncClient
 from steersman.document import Document
 from steersman.types import Pod
 from steersman_cli.commands.containers.attach import follow, new_container_options
 from steersman_cli.commands.containers.logs import show_log
-from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
+from steersman_cli.commands.objects.delete import Deletion, cascade_option, effective_grace, grace_option
 from steersman_cli.commands.objects.generators import meta
 from steersman_cli.commands.objects.writes import WriteOptions, write_options
 from steersman_cli.commands.workloads.expose import service_of
 from steersman_cli.framework.options import list_option, parse_pairs
-from steersman_cli.framework.output import print_line
+from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target
-from steersman_cli.framework.units import duration_option, optional_timeout
+from steersman_cli.framework.units import duration_option
 
 RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
+_REMOVAL_FLAGS: Final = ("cascade", "grace_period", "force", "wait", "timeout")
 _IMAGE: Final = re.compile(r"[A-Za-z0-9][\w.:/@\-]*")
 
 
@@ -87,7 +89,7 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 @grace_option
 @click.option("--force", is_flag=True, help="With --rm, remove the pod from the API immediately.")
 @click.option("--wait/--no-wait", default=True, show_default=True, help="With --rm, wait until the pod is gone.")
-@optional_timeout
+@duration_option("--timeout", default=0.0, text="With --rm, how long to wait until the pod is gone. 0 means no limit.")
 @overrides_option
 @write_options("steer-run", save_config=True)
 @click.pass_obj
@@ -122,6 +124,9 @@ def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, 
     for document in documents:
         if session.explicit_namespace:
             document["metadata"]["namespace"] = session.namespace
+    options["grace_period"] = effective_grace(options["grace_period"], force=options["force"])
+    if not options["rm"]:
+        _warn_about_removal_flags()
     if write_flags.dry_run == "client":
         for document in documents:
             write_flags.print_result(write_flags.prepared(document), "created")
@@ -142,6 +147,15 @@ def run(session: Session, /, words: tuple[str, ...], write_flags: WriteOptions, 
                 await _delete_objects(session, client, documents, options)
 
     return session.run(work)
+
+
+def _warn_about_removal_flags() -> None:
+    context = click.get_current_context()
+    print_warnings(
+        f"--{name.replace('_', '-')} has no effect without --rm"
+        for name in _REMOVAL_FLAGS
+        if context.get_parameter_source(name) is ParameterSource.COMMANDLINE
+    )
 
 
 async def _attach_until_exit(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> int:
@@ -187,7 +201,7 @@ async def _delete_objects(
     ]
     deletion = Deletion(
         options["cascade"],
-        0 if options["force"] else options["grace_period"],
+        options["grace_period"],
         wait=options["wait"],
         timeout=options["timeout"],
         missing_is_fine=True,

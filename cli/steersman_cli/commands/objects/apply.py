@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace as with_fields
 from typing import Any, Final
 
 import click
 
 from steersman.client import AsyncClient, encode
+from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
 from steersman_cli.commands.objects.get import selector_option
-from steersman_cli.commands.objects.recreation import Recreation
+from steersman_cli.commands.objects.recreation import CLAIM, Recreation
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.manifests import (
@@ -42,6 +45,13 @@ force_options = option_group(
     ),
     ignored_option("--wait", is_flag=True),  # --force always waits, also in kubectl
 )
+# The kinds whose deletion takes data with it. `apply --force` is often run on whole directories, and never deletes them.
+_WITH_DATA: Final = {
+    "v1/PersistentVolumeClaim": "its volume's data",
+    "v1/PersistentVolume": "or release the volume's data",
+    "v1/Namespace": "all objects in it",
+    "apiextensions.k8s.io/v1/CustomResourceDefinition": "all objects of its kind",
+}
 SUBCOMMANDS: Final = {
     "edit-last-applied": "objects.lastapplied",
     "set-last-applied": "objects.lastapplied",
@@ -59,7 +69,9 @@ SUBCOMMANDS: Final = {
     "--force-conflicts", is_flag=True, help="With --server-side, take ownership of fields that other managers own."
 )
 @click.option(
-    "--force", is_flag=True, help="Delete and recreate an object if it cannot be updated, as `replace --force` does."
+    "--force",
+    is_flag=True,
+    help="Delete and recreate an object if it cannot be updated, except a volume, bound claim, namespace or CRD.",
 )
 @force_options
 @click.option(
@@ -117,7 +129,8 @@ def apply(
         request.options.CopyFrom(write_flags.options(client))
         write_flags.print_result(await send_write(session, client, "Patch", request), "serverside-applied")
 
-    async def recreate(client: AsyncClient, manifest: Manifest) -> None:
+    async def recreate(client: AsyncClient, manifest: Manifest, refusal: ApiError) -> None:
+        await _check_no_data_is_lost(session, client, manifest, refusal)
         deletion = Deletion(
             options["cascade"], options["grace_period"], timeout=options["timeout"], missing_is_fine=True, quiet=True
         )
@@ -144,7 +157,7 @@ def apply(
         )
         print_warnings(result.warnings)
         if options["force"] and result.error is not None and result.error.reason == "Invalid":
-            await recreate(client, manifest)
+            await recreate(client, manifest, result.error)
             return
         if server_side and result.error is not None and result.error.reason == "Conflict":
             raise click.ClickException(
@@ -167,7 +180,32 @@ def apply(
             (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
-    return session.run(work)
+    with _advice_on_interrupt(is_forced=options["force"]):
+        return session.run(work)
+
+
+@contextmanager
+def _advice_on_interrupt(*, is_forced: bool) -> Iterator[None]:
+    try:
+        yield
+    except KeyboardInterrupt:
+        if is_forced:
+            print_warnings(["objects may have been deleted: repeat the command, or run `steer undo TYPE/NAME`"])
+        raise
+
+
+async def _check_no_data_is_lost(session: Session, client: AsyncClient, manifest: Manifest, refusal: ApiError) -> None:
+    """Refuse to recreate an object that holds data. `refusal` says why its update failed. Raises ClickException."""
+    ((target, namespace),) = await targets_of(session, client, [manifest])
+    if target.key not in _WITH_DATA:
+        return
+    live = await or_none(client.get(target.key, manifest.name, namespace, timeout=session.timeout))
+    if live is None or (target.info.kind == CLAIM and not live["spec"].get("volumeName")):
+        return
+    raise click.ClickException(
+        f"{refusal.message}\nIt was not recreated, because that would delete {_WITH_DATA[target.key]}. "
+        "Correct the manifest, or use `steer delete` first to start empty"
+    )
 
 
 async def _check_nothing_is_overwritten(session: Session, client: AsyncClient, manifest: Manifest) -> None:
@@ -247,9 +285,5 @@ def replace(
             (f'error when replacing "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
-    try:
+    with _advice_on_interrupt(is_forced=force):
         return session.run(work)
-    except KeyboardInterrupt:
-        if force:
-            print_warnings(["objects may have been deleted: repeat the command, or run `steer undo TYPE/NAME`"])
-        raise

@@ -48,6 +48,15 @@ grace_option = click.option(
 )
 
 
+def effective_grace(grace: int | None, *, force: bool) -> int | None:
+    """Combine --grace-period with --force. As in kubectl, immediate deletion needs --force. Raises ClickException."""
+    if force and grace:
+        raise click.ClickException("--force and --grace-period greater than 0 cannot be specified together")
+    if force:
+        return 0
+    return 1 if grace == 0 else grace
+
+
 @dataclass(frozen=True, slots=True)
 class Deletion:
     """How objects are deleted, and how that is reported."""
@@ -148,13 +157,9 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
         if grace is not None:
             raise click.ClickException("--now and --grace-period cannot be specified together")
         grace = 1
-    if force and grace:
-        raise click.ClickException("--force and --grace-period greater than 0 cannot be specified together")
+    grace = effective_grace(grace, force=force)
     if force:
-        grace = 0
         click.echo(FORCE_WARNING, err=True)
-    elif grace == 0:
-        grace = 1  # as in kubectl, immediate deletion needs --force
     deletion = Deletion(
         options["cascade"],
         grace,

@@ -167,8 +167,9 @@ class Recreation:
         except ApiError as error:
             # A Job or a pod would run again.
             if item.old and error.reason != "AlreadyExists" and not _has_finished(item.old):
+                unchanged = replace(self.flags, save_config=False)
                 with suppress(ApiError):
-                    await self.flags.create(self.session, self.client, _creatable(item.old), "put back unchanged")
+                    await unchanged.create(self.session, self.client, _creatable(item.old), "put back unchanged")
             raise
 
 

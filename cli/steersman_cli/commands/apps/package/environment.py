@@ -10,15 +10,11 @@ import os
 from pathlib import Path
 from typing import Final
 
-import click
-import yaml
-
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman.document import Document
+from steersman_cli.commands.access.overrides import Overrides, override_connection
 from steersman_cli.framework.output import print_warnings
 from steersman_cli.framework.session import Session
-from steersman_cli.packages.process import private_file
 
 CONTEXT: Final = "HELM_KUBECONTEXT"
 SERVER: Final = "HELM_KUBEAPISERVER"
@@ -51,20 +47,22 @@ def apply_cluster(session: Session) -> None:
     if CONTEXT in variables:
         session.config = session.config or Path(os.environ.get("KUBECONFIG") or Path.home() / ".kube" / "config")
         session.cluster = os.environ[CONTEXT]
-    try:
-        if set(variables).intersection(CONNECTION):
-            content = yaml.safe_dump(_overridden(_configured(session)))
-            session.config = Path(click.get_current_context().with_resource(private_file(content)))
-            session.cluster = ""
-        server = kubeconfig.server_of(configuration.load(session.config, session.cluster))
-    except configuration.ConfigError as error:
-        raise configuration.ConfigError(f"cannot apply {names}: {error}") from None
+    overrides = Overrides(
+        server=os.environ.get(SERVER, ""),
+        tls_server_name=os.environ.get(SERVER_NAME, ""),
+        certificate_authority=os.environ.get(CA_FILE, ""),
+        token=os.environ.get(TOKEN, ""),
+    )
+    is_overridden = any(name in CONNECTION for name in variables)
+    server = kubeconfig.server_of(override_connection(session, overrides if is_overridden else Overrides(), names))
     print_warnings([f"using the cluster at {server} with the settings of {names}"])
 
 
 def _without_overridden(session: Session, variables: list[str]) -> list[str]:
     """Drop the variables that name another cluster than a flag does, and the credentials for that cluster."""
     overridden = {CONTEXT} if session.cluster else set()
+    if session.has_connection_flags:
+        overridden.update((CONTEXT, *CONNECTION))
     if SERVER in variables and (session.cluster or session.config):
         overridden.update(CONNECTION)
     if ignored := [name for name in variables if name in overridden]:
@@ -83,34 +81,3 @@ def _impersonate(session: Session) -> None:
     if "impersonate-group" not in given:
         groups = os.environ.get("HELM_KUBEASGROUPS", "").split(",")
         session.acting += tuple(("impersonate-group", group) for group in groups if group)
-
-
-def _configured(session: Session) -> Document:
-    """Return the session's cluster as a kubeconfig. None is needed if the variables describe a whole connection."""
-    try:
-        return kubeconfig.document(configuration.load(session.config, session.cluster))
-    except configuration.ConfigError:
-        if session.config or session.cluster or not all(os.environ.get(name) for name in (SERVER, CA_FILE, TOKEN)):
-            raise
-    return {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": "helm", "cluster": {}}],
-        "users": [{"name": "helm", "user": {}}],
-        "contexts": [{"name": "helm", "context": {"cluster": "helm", "user": "helm"}}],
-        "current-context": "helm",
-    }
-
-
-def _overridden(document: Document) -> Document:
-    cluster = document["clusters"][0]["cluster"]
-    if server := os.environ.get(SERVER):
-        cluster["server"] = server
-    if server_name := os.environ.get(SERVER_NAME):
-        cluster["tls-server-name"] = server_name
-    if ca_file := os.environ.get(CA_FILE):
-        cluster.pop("certificate-authority-data", None)
-        cluster["certificate-authority"] = str(Path(ca_file).absolute())
-    if token := os.environ.get(TOKEN):  # Helm keeps a client certificate, and the server then ignores the token
-        document["users"][0]["user"] = {"token": token}
-    return document

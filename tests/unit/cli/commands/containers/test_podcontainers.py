@@ -21,3 +21,11 @@ async def test_a_terminating_pod_comes_after_its_replacement() -> None:
     client = Mock(list=AsyncMock(return_value=[old, new]))
     client.get = AsyncMock(return_value={"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}})
     assert await podcontainers.pods_of(Mock(), client, Mock(), "web") == [new, old]
+
+
+async def test_the_timeout_waits_for_a_running_pod_not_for_any_pod() -> None:
+    pending = msgspec.convert({"metadata": {"name": "new"}, "status": {"phase": "Pending"}}, Pod)
+    running = ready_pod("new")
+    client = Mock(list=AsyncMock(side_effect=[[], [pending], [running]]), pause=AsyncMock(return_value=True))
+    client.get = AsyncMock(return_value={"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}})
+    assert await podcontainers.pods_of(Mock(), client, Mock(), "web", timeout=60) == [running]

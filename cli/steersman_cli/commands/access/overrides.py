@@ -1,0 +1,88 @@
+"""Replaces parts of a session's connection, for kubectl's flags such as --server and for Helm's variables.
+
+The result is a private kubeconfig, so that the session's child processes use the same connection.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+import click
+import yaml
+
+from steersman import config as configuration
+from steersman import kubeconfig
+from steersman.document import Document
+from steersman_cli.framework.session import Session
+from steersman_cli.packages.process import private_file
+
+
+class Overrides(NamedTuple):
+    """The settings to replace, with the names of kubectl's flags. An empty one keeps the configured value."""
+
+    server: str = ""
+    tls_server_name: str = ""
+    certificate_authority: str = ""
+    insecure_skip_tls_verify: bool = False
+    token: str = ""
+    client_certificate: str = ""
+    client_key: str = ""
+
+
+def override_connection(session: Session, overrides: Overrides, source: str) -> configuration.ClusterConfig:
+    """Change the session's connection until the command ends, and return it. Raises ConfigError that names `source`."""
+    try:
+        if any(overrides):
+            content = yaml.safe_dump(_overridden(_configured(session, overrides), overrides))
+            session.config = Path(click.get_current_context().with_resource(private_file(content)))
+            session.cluster = ""
+        return configuration.load(session.config, session.cluster)
+    except configuration.ConfigError as error:
+        raise configuration.ConfigError(f"cannot apply {source}: {error}") from None
+
+
+def _overridden(document: Document, overrides: Overrides) -> Document:
+    _override_cluster(document["clusters"][0]["cluster"], overrides)
+    if credentials := _credentials(
+        overrides
+    ):  # kubectl keeps a client certificate, and the server then ignores a token
+        user = document["users"][0]
+        impersonation = {key: value for key, value in user["user"].items() if key.partition("-")[0] == "as"}
+        user["user"] = impersonation | credentials
+    return document
+
+
+def _configured(session: Session, overrides: Overrides) -> Document:
+    """Return the session's cluster as a kubeconfig. None is needed if the overrides describe a whole connection."""
+    try:
+        return kubeconfig.document(configuration.load(session.config, session.cluster))
+    except configuration.ConfigError:
+        if session.config or session.cluster or not (overrides.server and _credentials(overrides)):
+            raise
+    return {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "default", "cluster": {}}],
+        "users": [{"name": "default", "user": {}}],
+        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
+        "current-context": "default",
+    }
+
+
+def _override_cluster(cluster: Document, overrides: Overrides) -> None:
+    if overrides.server:
+        cluster["server"] = overrides.server
+    if overrides.tls_server_name:
+        cluster["tls-server-name"] = overrides.tls_server_name
+    if overrides.certificate_authority or overrides.insecure_skip_tls_verify:
+        cluster.pop("certificate-authority-data", None)
+        cluster["insecure-skip-tls-verify"] = overrides.insecure_skip_tls_verify
+    if overrides.certificate_authority:
+        cluster["certificate-authority"] = str(Path(overrides.certificate_authority).absolute())
+
+
+def _credentials(overrides: Overrides) -> Document:
+    files = {"client-certificate": overrides.client_certificate, "client-key": overrides.client_key}
+    credentials = {key: str(Path(path).absolute()) for key, path in files.items() if path}
+    return credentials | ({"token": overrides.token} if overrides.token else {})
