@@ -131,7 +131,8 @@ def _normalize_flags(group: click.Group, context: click.Context, words: Sequence
                 option_words = _option_words(options[name], word, remaining)
             (postponed if is_early else normalized).extend(option_words)
             continue
-        if name in CONNECTION and words[0] not in FOREIGN_SYNTAX:
+        # -s could belong to a container's command without --, as in `exec POD curl -s URL`.
+        if name in CONNECTION and name != "-s" and words[0] not in FOREIGN_SYNTAX:
             connection += _connection_words(group, context, word, remaining)
             continue
         normalized.append(word)

@@ -7,7 +7,7 @@ import os
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 import click
 
@@ -33,6 +33,8 @@ CONNECT_TIMEOUT_S = 5.0
 @dataclass(slots=True)
 class Session:
     """The global options of one invocation, and a cache of the kinds that the cluster serves."""
+
+    is_simulated: ClassVar[bool] = False  # whether it works on a copy of the cluster, with its output hidden
 
     cluster: str = ""
     namespace: str = ""

@@ -115,11 +115,16 @@ def test_flags_choose_the_server_and_the_user(cluster, steer, login, is_configur
     certificate = [f"--client-certificate={configured.certificate}", f"--client-key={configured.key}"]
     flags = [f"--token={token}"] if login == "token" else certificate
     if not is_configured:
-        flags += ["-s", configured.server, f"--certificate-authority={configured.ca}"]
+        flags += ["--server", configured.server, f"--certificate-authority={configured.ca}"]
     monkeypatch.setenv("STEERSMAN_CONFIG", str(cluster.kubeconfig if is_configured else tmp_path / "absent"))
 
     assert main.run(["auth", "whoami", *flags]) == 0
     assert ("system:serviceaccount:default:default" in capfd.readouterr().out) == (login == "token")
+
+
+def test_whatif_does_not_ask_a_hidden_question(steer):
+    code, output = steer("whatif", "delete", "-i", "serviceaccount", "default")
+    assert (code, "Nothing was changed" in output) == (0, True)
 
 
 WEB = """

@@ -50,6 +50,7 @@ MAX_VALUE_LENGTH: Final = 60  # characters of a value
 class SimulatedSession(Session):
     """A session on a copy of the cluster."""
 
+    is_simulated = True
     forecast: pb.Forecast | None = None
     copy: Simulation
 

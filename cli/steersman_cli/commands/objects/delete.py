@@ -180,7 +180,7 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
             raise click.ClickException("You must provide one or more resources by argument or filename")
         if not selected:
             click.echo("No resources found", err=True)
-        elif options["interactive"] and not _is_confirmed(selected):
+        elif options["interactive"] and not session.is_simulated and not _is_confirmed(selected):
             click.echo("deletion is cancelled")
             return 0
         return await deletion.run(session, client, selected, sources)
