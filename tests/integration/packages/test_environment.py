@@ -5,6 +5,8 @@ import subprocess
 
 import pytest
 
+from steersman_cli.commands.apps.package.environment import apply_cluster
+from steersman_cli.framework.session import Session
 from tests.integration.api.conftest import control  # noqa: F401 - a fixture
 from tests.integration.packages.conftest import SAMPLE
 from tests.support.kubeconfig import write_kubeconfig
@@ -73,3 +75,12 @@ def test_verification_cannot_be_turned_off(helm, monkeypatch):
     monkeypatch.setenv("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", "true")
     result = helm("install", "one", SAMPLE)
     assert (result.exit_code, "HELM_KUBEINSECURE_SKIP_TLS_VERIFY" in result.stderr) == (1, True)
+
+
+def test_connection_flags_override_the_variables(monkeypatch, capsys):
+    monkeypatch.setenv("HELM_KUBECONTEXT", "other")
+    monkeypatch.setenv("HELM_KUBETOKEN", "other")
+    session = Session(has_connection_flags=True)
+    apply_cluster(session)
+    assert (session.config, session.cluster) == (None, "")
+    assert "ignoring HELM_KUBECONTEXT, HELM_KUBETOKEN" in capsys.readouterr().err
