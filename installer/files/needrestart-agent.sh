@@ -1,6 +1,7 @@
 #!/bin/sh
 # Written by Steersman's installer. needrestart runs this in place of `systemctl restart`.
 # It announces the restart, so that the node keeps its pods even if the agent starts slowly.
+# shellcheck disable=SC2154  # the installer fills in the Python
 announcement() {
     $python -I -c 'from steersman_servers import restart_announcement; restart_announcement()' "$$1"
 }

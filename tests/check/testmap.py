@@ -169,6 +169,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     f"{_CLI}/compose/": ("e2e/compose/test_compose.py", "e2e/compose/test_compose_samples.py"),
     f"{_CLI}/doctor/": ("integration/doctor", "e2e/insight/test_doctor.py"),
     f"{_CLI}/formats/": (_STEER,),
+    f"{_CLI}/updates.py": ("sim/cli/test_concurrent_writers.py",),
     f"{_CLI}/framework/": (_STEER, "e2e/clients/test_completion.py"),
     f"{_CLI}/framework/gitwarnings.py": ("integration/testcluster/test_git_warnings.py",),
     f"{_CLI}/images/": ("integration/images", "integration/api/test_images.py", "e2e/images/test_images.py"),

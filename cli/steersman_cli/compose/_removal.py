@@ -16,7 +16,7 @@ from steersman_cli.compose._inspection import INSPECTS
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
-from steersman_cli.framework.updates import update_object
+from steersman_cli.updates import update_object
 from steersman_common.notfound import ignoring, or_none
 from steersman_common.pods import exits
 from steersman_common.pods.references import claim_names

@@ -20,7 +20,7 @@ from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, StorageClass
-from steersman_cli.framework.updates import update_object
+from steersman_cli.updates import update_object
 from steersman_cli.volumes import replacement
 from steersman_common.notfound import or_none
 from steersman_common.text.shell import shell_command
@@ -164,8 +164,9 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
 
     if not document["metadata"].get("deletionTimestamp"):
         await until(node_knows, f"{volume.node} has not taken over {name}")
-        await update_object(client, VOLUMES, name, "", mark_for_erasure)
-        await or_none(client.delete(VOLUMES, name))
+        uid = document["metadata"]["uid"]
+        await update_object(client, VOLUMES, name, "", mark_for_erasure, uid=uid)
+        await or_none(client.delete(VOLUMES, name, uid=uid))
     await until(gone, f"{volume.node} has not finished deleting {name}")
 
 

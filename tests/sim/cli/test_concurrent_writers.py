@@ -21,7 +21,7 @@ from steersman_cli.commands.insight.fix import apply_fix
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.framework.session import Session
-from steersman_cli.framework.updates import update_object
+from steersman_cli.updates import update_object
 from steersman_cli.volumes import recovery
 from steersman_common.volumes.listing import Volume
 from tests.sim.undo.world import CLAIM, definition, manifest, workload
@@ -318,7 +318,7 @@ def test_an_object_that_was_created_again_is_not_changed(namespace):
 
 @pytest.mark.usefixtures("steer")
 def test_conflicts_end_at_the_timeout(race, namespace, monkeypatch):
-    monkeypatch.setattr("steersman_cli.framework.updates.IMMEDIATE_ATTEMPTS", 1)
+    monkeypatch.setattr("steersman_cli.updates.IMMEDIATE_ATTEMPTS", 1)
     race("dbs", THEIR_IMAGE)
     with pytest.raises(ApiError, match="modified"):
         Session().run(

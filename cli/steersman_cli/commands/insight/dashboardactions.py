@@ -31,7 +31,7 @@ from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.merging import EditConflictError, apply_edit
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.framework.updates import Change, Update, update_object
+from steersman_cli.updates import Change, Update, update_object
 from steersman_common.backups.savedobjects import controller_of
 from steersman_common.managers import Manager, manager_of
 from steersman_common.text.shell import shell_command

@@ -19,7 +19,7 @@ from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
-from steersman_cli.framework.updates import retry_on_conflict, update_object
+from steersman_cli.updates import retry_on_conflict, update_object
 from steersman_common import valuetraps
 from steersman_common.notfound import ignoring
 from steersman_common.text.shell import shell_command

@@ -19,7 +19,7 @@ from steersman_cli.framework.errors import print_errors, with_context
 from steersman_cli.framework.options import F, dry_run_option, option_group
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_cli.framework.session import FIELD_MANAGER, Session, Target, label_of
-from steersman_cli.framework.updates import Change, Update, update_object
+from steersman_cli.updates import Change, Update, update_object
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.text.gojson import go_json
 

@@ -24,7 +24,7 @@ from steersman_cli.framework.options import option_group
 from steersman_cli.framework.output import print_line, print_rows
 from steersman_cli.framework.session import Session, Target
 from steersman_cli.framework.units import optional_timeout
-from steersman_cli.framework.updates import Change, Update
+from steersman_cli.updates import Change, Update
 
 CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
 rollout_write_options = write_options("steer-rollout")
