@@ -45,9 +45,9 @@ from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 if TYPE_CHECKING:
-    from control.api.reads.agents import OpenStream
     from control.api.reads.reasons import ReasonReader
     from control.api.writes import undo_writer
+    from control.transport.duplex import OpenStream
 
 CHUNK = 200  # how many deletions of a collection are committed together
 

@@ -6,10 +6,9 @@ from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 
 from control.api.context import ApiContext, ClusterNetwork
-from control.api.reads.agents import OpenStream
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.streams import Target
-from control.transport.duplex import Duplex
+from control.transport.duplex import Duplex, OpenStream
 from steersman.v1.streams_pb2 import StreamFrame
 
 

@@ -12,24 +12,21 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 import msgspec
 
-from control.api.reads.agents import ask_agent
-from control.insight.why.cluster.inspector import ListVolumes
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feeds
 from control.store import rebase
 from control.store.interface import Cause, Put, Store, Txn
-from control.transport.duplex import Duplex
+from control.transport.duplex import OpenStream
 from steersman.client import AsyncClient
 from steersman.document import Document, annotations_of
 from steersman.errors import ApiError
-from steersman.v1.streams_pb2 import StreamFrame
 from steersman_common.gate import decide
 from steersman_common.gate.mounting import Resume
 from steersman_common.volumes import local
@@ -61,8 +58,6 @@ NODE_TIMEOUT_S: Final = 15.0
 MAX_CONCURRENT: Final = 16  # nodes that are asked at once
 # The pauses between searches: while claims wait for nodes, while there is a finding, and otherwise.
 WAITING_S, FINDINGS_S, IDLE_S = 1.0, 15.0, 300.0
-
-OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]
 
 
 async def hold_claims(client: AsyncClient, store: Store) -> None:
@@ -211,6 +206,10 @@ class CopySearch:
 
     async def _disks_of(self, node: NodeDocument, parents: Sequence[str]) -> Disks | str:
         """Return the volumes on a node's disks, or why they are unknown."""
+        # An empty member does not load `steer why`.
+        from control.api.reads.agents import ask_agent  # noqa: PLC0415
+        from control.insight.why.cluster.inspector import ListVolumes  # noqa: PLC0415
+
         if node.lost:
             return LOST
         with suppress(ApiError, TimeoutError, msgspec.DecodeError):

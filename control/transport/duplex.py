@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Any, Final, Protocol
 
 from steersman.errors import ApiError, Cause
@@ -28,3 +29,6 @@ def refusal(refused: Any) -> ApiError:
     """Convert an agent's `refused` frame to an ApiError."""
     causes = [Cause(refused.cause, refused.message)] if refused.cause else []
     return ApiError(refused.reason or "InternalError", refused.message, code=refused.code, causes=causes)
+
+
+OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]  # opens a stream to a node's agent

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 from urllib.parse import urlencode
 
@@ -15,13 +15,12 @@ from control.api.webhooks import connect
 from control.ca.identity import Caller
 from control.insight.why.cluster.inspector import ListVolumes, Question, Right, Unchecked
 from control.insight.why.cluster.source import Source
-from control.transport.duplex import Duplex
+from control.transport.duplex import Duplex, OpenStream
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1.streams_pb2 import InspectStart, PageStart, StreamFrame
 from steersman_common.nodes.inspections import RESPONSE_TIMEOUT_S
 
-OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]
 QUESTION_TIMEOUT_S: Final = RESPONSE_TIMEOUT_S + 2
 BUDGET_S: Final = 20.0  # the total time for the checks of one `steer why`, whose client waits for 30 seconds
 

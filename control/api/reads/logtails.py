@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from control.api.reads.agents import OpenStream
+from control.transport.duplex import OpenStream
 from steersman.answers import LogReference
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import LogsRequest, StreamFrame

@@ -20,7 +20,7 @@ from control.api.authorization import Access, denied
 from control.api.cluster import backup_schedule
 from control.api.context import ApiContext
 from control.api.errors import as_api_errors
-from control.api.reads.agents import AgentLink, OpenStream
+from control.api.reads.agents import AgentLink
 from control.api.reads.history import HistoryReader
 from control.api.reads.incarnation import first_visible_revision
 from control.api.reads.logtails import log_tail
@@ -36,6 +36,7 @@ from control.insight.why.cluster.source import LoopSource, StateSource
 from control.insight.why.cluster.view import View
 from control.registry import Resource
 from control.registry.kinds.metrics import CLAIM_METRICS
+from control.transport.duplex import OpenStream
 from steersman.answers import Answer, LogReference
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
