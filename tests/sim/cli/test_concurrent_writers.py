@@ -45,9 +45,9 @@ def _objects(cluster, namespace, tmp_path, monkeypatch):
     deployment = workload("Deployment", "web", CONTAINERS, replicas=0)
     custom = manifest("example.com/v1/Db", "web", spec=deployment["spec"])
     cluster.client.apply([deployment, custom], namespace=namespace, check=True)
-    cluster.settle()
+    cluster.pause(2)
     cluster.client.patch("deployments", "web", {"spec": {"template": {"spec": {"hostname": "second"}}}}, namespace)
-    cluster.settle()
+    cluster.pause(2)
 
 
 @pytest.fixture
