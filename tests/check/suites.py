@@ -80,12 +80,12 @@ _FAULTS = "python -m tests.integration.faults.run"
 
 # Every feature once.
 _ALL = (
-    Suite(DEFAULT, "Plain ./check: lint, and the tests without the markers suite and slow", budget_min=15),
+    Suite(DEFAULT, "Plain ./check: lint, and the tests without the markers suite and slow", budget_min=13),
     Suite(
         "slow",
         "The tests with the marker slow",
         ("tests/provisioning tests/e2e tests/kubectl -m slow", "tests/integration -m slow"),
-        budget_min=9,
+        budget_min=11,
     ),
     # Features in labs.
     Suite(

@@ -207,7 +207,7 @@ TESTS: Final[dict[str, tuple[str, ...]]] = {
     # Ways to run a cluster.
     "ansible/": ("integration/installer/test_inventory.py", "provisioning/test_site.py"),
     "installer/": ("integration/installer", "integration/install"),
-    "installer/files/": ("provisioning",),
+    "installer/files/": ("provisioning/test_site.py",),
     "lab/": ("integration/lab", "e2e/hosts/test_lab_command.py"),
     "lab/drill/": ("e2e/cluster/test_faults.py::test_a_node_that_lost_a_volume_does_not_replace_it_with_an_empty_one",),
     "lab/resizing.py": ("e2e/cluster/test_replacement.py",),

@@ -35,7 +35,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
                 kubectl,
                 scenario,
                 id=f"{scenario.relative_to(SCENARIOS).with_suffix('')}-{kubectl}",
-                marks=[pytest.mark.slow] if is_slow_with_kubectl(scenario) else [],
+                marks=[pytest.mark.slow] if is_slow_with_kubectl(scenario, is_newest=kubectl == versions[-1]) else [],
             )
             for kubectl in versions
             for scenario in sorted(SCENARIOS.glob("**/*.txt"))

@@ -39,7 +39,24 @@ SAMPLED_KINDS = ("customresource", "service", "workloads")
 ALWAYS_WITH_BOTH = ("debugging", "explain", "get", "patch", "top")
 
 
-def is_slow_with_kubectl(scenario: Path) -> bool:
+# A sample of WITH_OLDEST_KUBECTL.
+ALWAYS_WITH_OLDEST = ("apply", "get-watch")
+# Tests without a lab cover these commands of steer too.
+SLOW_WITH_STEER = (
+    "create-configmaps",
+    "create-others",
+    "create-rbac",
+    "create-secrets",
+    "create-services",
+    "create-workloads",
+    "label-annotate",
+    "statefulsets-daemonsets",
+)
+
+
+def is_slow_with_kubectl(scenario: Path, *, is_newest: bool) -> bool:
+    if not is_newest and scenario.stem not in ALWAYS_WITH_OLDEST:
+        return True
     if scenario.parent.name == "kinds":
         return scenario.stem not in SAMPLED_KINDS
     return scenario.stem in WITH_STEER and scenario.stem not in ALWAYS_WITH_BOTH

@@ -77,6 +77,7 @@ def deployed(site: Site, installed: None) -> Played:
 
 
 @pytest.mark.usefixtures("installed")
+@pytest.mark.slow
 def test_one_play_makes_a_cluster(site: Site) -> None:
     nodes = site.steer("get", "nodes", "-o", "name").split()
     assert nodes == ["node/node-1"]
@@ -116,6 +117,7 @@ def test_prometheus_finds_and_reaches_everything(site: Site) -> None:
 
 
 @pytest.mark.usefixtures("installed")
+@pytest.mark.slow
 def test_a_policy_is_simulated_and_sandboxed_under_the_unit(site: Site, tmp_path: Path) -> None:
     (tmp_path / "reader.py").write_text(
         "from steersman.policies import validate\n"
@@ -127,6 +129,7 @@ def test_a_policy_is_simulated_and_sandboxed_under_the_unit(site: Site, tmp_path
 
 
 @pytest.mark.usefixtures("installed")
+@pytest.mark.slow
 def test_units_are_hardened(site: Site) -> None:
     """What systemd says of them, from 0 (sealed) to 10 (open). An agent mounts, makes namespaces and enters them:
     little can be taken from it.

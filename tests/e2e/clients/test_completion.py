@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.raised import Lab, eventually, pod
 
 BASH = """
@@ -20,6 +22,7 @@ done
 """
 
 
+@pytest.mark.slow
 def test_bash_completes_kinds_names_namespaces_and_containers(lab: Lab, namespace: str) -> None:
     lab.apply(pod("web"), namespace=namespace)
     (container,) = (one.name for one in lab.pods(namespace)[0].spec.containers)

@@ -38,6 +38,11 @@ SLOW_PAGES = (
     "docs/guides/compose.md",
     "docs/guides/connections.md",
     "docs/guides/controllers.md",
+    "docs/guides/images.md",
+    "docs/guides/ingress.md",
+    "docs/guides/policies.md",
+    "docs/guides/testing.md",
+    "docs/guides/whatif.md",
     "docs/start/lab.md",
     "docs/start/tutorial.md",
 )

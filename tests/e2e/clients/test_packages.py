@@ -12,6 +12,7 @@ from tests.support.patience import PATIENCE_S
 CHART = "./examples/chart"
 
 
+@pytest.mark.slow
 def test_a_package_is_upgraded_goes_back_and_leaves_nothing(lab: Lab) -> None:
     def package(*words: str) -> str:
         return lab.steer("package", *words)

@@ -218,6 +218,7 @@ def test_behind_a_proxy_a_second_lab_pulls_and_downloads_no_layer_again(online: 
     station.output("sudo", STEER, "lab", "down", "--name", second.name)
 
 
+@pytest.mark.slow
 def test_an_offline_lab_sends_nothing_and_says_how_to_get_an_image(station: Workstation) -> None:
     lab = OnlineLab(station, station.new_lab(), {})
     assert station.lab_up(lab.name, *SMALL, STEERSMAN_OFFLINE="1")["offline"] is True  # sudo removes the variable

@@ -136,6 +136,7 @@ def test_down_ends_everything_of_a_lab_in_use(small: Lab) -> None:
     assert small.down() == f"lab/{small.topology.name} was not up\n"
 
 
+@pytest.mark.slow
 def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small: Lab, tmp_path: Path) -> None:
     kubeconfig = tmp_path / "kubeconfig"
     small.environment["KUBECONFIG"] = str(kubeconfig)

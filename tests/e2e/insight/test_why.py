@@ -27,6 +27,7 @@ def follow(lab: Lab, answer: Document) -> str:
     return "".join(lab.steer(*shlex.split(command)[1:]) for command in answer["command"].split(" && "))
 
 
+@pytest.mark.slow
 def test_generated_faults_are_named_and_repaired(lab: Lab, namespace: str) -> None:
     cases = [
         generate(change, 1, f"{namespace}-{number}", has_run=SAMPLE[change.name])

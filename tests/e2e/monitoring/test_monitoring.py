@@ -78,6 +78,7 @@ def test_everything_is_found_and_can_be_scraped(watched: Lab) -> None:
     eventually(scraped, "every target is up")
 
 
+@pytest.mark.slow
 def test_a_known_load_is_measured_once(watched: Lab) -> None:
     """The pod and two Services are annotated. The queries are those of public dashboards, without Steersman's rules."""
     watched.apply(*known_load.documents())

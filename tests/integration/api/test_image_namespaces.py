@@ -183,6 +183,7 @@ def test_a_role_for_paths_reaches_only_the_cluster_wide_images_that_it_names(thr
         send(three, "admin", "DELETE", f"{RBAC}/clusterrolebindings/{ours}")
 
 
+@pytest.mark.slow
 def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclared_size(three, teams):
     ours, theirs, _ = teams
     for quota, status in (("5GB", 403), ("250k", 200)):

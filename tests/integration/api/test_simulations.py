@@ -1,5 +1,7 @@
 """Simulations as members serve them: each in a process of its own, by the caller's rights."""
 
+import pytest
+
 from steersman.simulation import simulate
 from tests.integration.api.conftest import ControlPlane
 
@@ -30,6 +32,7 @@ async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: Con
         assert (await client.list("deployments")).items == ()
 
 
+@pytest.mark.slow
 async def test_a_user_can_start_a_simulation_right_after_the_previous_one(control: ControlPlane) -> None:
     async with control.client("alice") as client:
         for _ in range(2):

@@ -48,6 +48,7 @@ def cluster(control: ControlPlane) -> Iterator[BackupCluster]:  # noqa: F811
                 operator.kill()
 
 
+@pytest.mark.slow
 def test_an_undo_keeps_the_primary(cluster: BackupCluster) -> None:
     cluster.client.delete(DATABASE, "main", "shop")
     cluster.steer("undo -n shop databases.example.com/main")

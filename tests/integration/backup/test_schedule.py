@@ -107,6 +107,7 @@ async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIte
         yield Scheduled(cluster)
 
 
+@pytest.mark.slow
 async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_original(scheduled: Scheduled) -> None:
     def backups() -> list[str]:
         restic = Restic(str(scheduled.repository), flags=["--no-cache"])

@@ -86,6 +86,7 @@ async def replace(world, old: str, new: str, *ask: str) -> None:
     shutil.rmtree(world.member(old).data)
 
 
+@pytest.mark.slow
 async def test_replacing_all_three_members_under_load_loses_nothing(world):
     old, new = ("a1", "a2", "a3"), ("b1", "b2", "b3")
     await world.begin(*old)

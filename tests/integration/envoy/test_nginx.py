@@ -5,7 +5,10 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
 
+
+@pytest.mark.slow
 def test_envoy_answers_like_nginx() -> None:
     command = [sys.executable, "-m", "tests.nginx.compare", "default", "forwarded"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -94,6 +94,7 @@ def test_only_the_removed_shared_libraries_come_from_the_copy(host, usr):
     assert "saved-python" not in evaluate(directory, "__import__('subprocess').getoutput('env')")
 
 
+@pytest.mark.slow
 def test_a_failed_copy_is_reported_and_can_be_repeated(host, usr, monkeypatch):
     directory = unpack(host, "new", usr / "python3")
     with monkeypatch.context() as patch:

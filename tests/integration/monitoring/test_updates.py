@@ -61,6 +61,7 @@ def alertmanagers(cluster):
     return config.get("alerting", {}).get("alertmanagers", [])
 
 
+@pytest.mark.slow
 async def test_a_repeat_keeps_the_receivers_and_restarts_nothing(cluster):
     await install(cluster, NOTIFIED)
     pods = names(cluster, "pods")
@@ -88,6 +89,7 @@ async def test_without_receivers_no_alertmanager_is_left(cluster):
     assert alertmanagers(cluster) == []
 
 
+@pytest.mark.slow
 async def test_a_users_section_alerting_outlives_every_change_of_the_receivers(cluster):
     await install(cluster, Settings())
     edit_config(cluster, lambda text: text + OWN_ALERTING)
@@ -166,6 +168,7 @@ async def test_a_configuration_that_names_files_is_refused(cluster):
     assert NAMESPACE not in names(cluster, "namespaces", "")
 
 
+@pytest.mark.slow
 async def test_uninstall_keeps_the_data_and_the_password_for_the_next_installation(cluster):
     await install(cluster, NOTIFIED)
     before = await installation.status(cluster.async_client)

@@ -40,6 +40,7 @@ def client(control, tmp_path):  # noqa: F811
         yield client
 
 
+@pytest.mark.slow
 def test_helm_gives_the_json_that_the_library_gives(client, helm, library):
     def output(package, namespace, command):
         document = package(*shlex.split(command), "-n", namespace, "-o", "json").json

@@ -83,6 +83,7 @@ async def opened(cluster: InProcessCluster, browser: Any) -> AsyncIterator[Open]
     assert not faults
 
 
+@pytest.mark.slow
 async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, place: str, opened: Open) -> None:
     async with opened() as page:
         await page.get_by_role("link", name="Workloads").click()
@@ -329,6 +330,7 @@ async def tab_to_and_press(page: Page, selector: str) -> None:
     raise AssertionError(f"Tab does not reach {selector}")
 
 
+@pytest.mark.slow
 async def test_a_problem_is_fixed_with_the_keyboard_alone(rest: Rest, place: str, opened: Open) -> None:
     await rest.made(
         f"{place}/pods", {"metadata": {"name": "a", "labels": {"app": "web"}}, "spec": {"containers": CONTAINERS}}
@@ -368,6 +370,7 @@ async def test_every_view_shows_the_health_that_the_member_judges(rest: Rest, pl
                 await entry.get_by_role("img", name=label, exact=True).wait_for()
 
 
+@pytest.mark.slow
 async def test_a_measured_problem_marks_its_service(rest: Rest, place: str, opened: Open) -> None:
     namespace = place.rpartition("/")[2]
     spec = {"type": "ExternalName", "externalName": "example.com"}
